@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
@@ -14,16 +16,16 @@ import (
 // Such a page can even read answers, if its owner lets the name of the page lead to this node (DNS rebinding).
 // So without authentication a node answers only to names that are its own. With authentication the page lacks
 // the token.
-func (s *Server) checkBrowser(c *call) error {
-	if c.route.Scope == ScopeOpen { // probes and load balancers use any name
+func (s *Server) checkBrowser(c *rest.Call) error {
+	if c.Route.Scope == rest.ScopeOpen { // probes and load balancers use any name
 		return nil
 	}
-	if err := s.crossOrigin.Check(c.r); err != nil {
-		return refuse(wire.CodeForbidden, "cross-origin requests from browsers are not allowed: %v", err)
+	if err := s.crossOrigin.Check(c.Request); err != nil {
+		return problem.New(wire.CodeForbidden, "cross-origin requests from browsers are not allowed: %v", err)
 	}
-	if s.open() && !s.isOwnHost(c.r.Host) {
-		return refuse(wire.CodeForbidden, "the Host header %q is not localhost, %q or an IP address: "+
-			"without authentication, other names are rejected to prevent DNS rebinding attacks", c.r.Host, s.cfg.Advertise)
+	if s.open() && !s.isOwnHost(c.Request.Host) {
+		return problem.New(wire.CodeForbidden, "the Host header %q is not localhost, %q or an IP address: "+
+			"without authentication, other names are rejected to prevent DNS rebinding attacks", c.Request.Host, s.cfg.Advertise)
 	}
 	return nil
 }

@@ -7,6 +7,8 @@ import (
 	"path"
 
 	"github.com/org/envoy-control-plane/api/console"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
@@ -16,28 +18,32 @@ const consolePolicy = "default-src 'none'; script-src 'self'; style-src 'self'; 
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 
 // consolePage serves the console. It needs no token: the page asks for one when the API does.
-func (s *Server) consolePage(c *call) (*answer, error) { return consoleFile(c, "index.html") }
+func (s *Server) consolePage(c *rest.Call) (*rest.Response, error) {
+	return consoleFile(c, "index.html")
+}
 
-func (s *Server) consoleFile(c *call) (*answer, error) { return consoleFile(c, c.param("file")) }
+func (s *Server) consoleFile(c *rest.Call) (*rest.Response, error) {
+	return consoleFile(c, c.Param("file"))
+}
 
-func consoleFile(c *call, name string) (*answer, error) {
+func consoleFile(c *rest.Call, name string) (*rest.Response, error) {
 	media := map[string]string{
 		".html": "text/html; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".css": "text/css; charset=utf-8", ".svg": "image/svg+xml",
 	}[path.Ext(name)]
 	file, err := console.Read(name)
 	if err != nil {
-		return nil, refuse(wire.CodeUnknownPath, "the console has no file %q", name)
+		return nil, problem.New(wire.CodeUnknownPath, "the console has no file %q", name)
 	}
 	sum := sha256.Sum256(file)
 	tag := `W/"` + hex.EncodeToString(sum[:8]) + `"`
-	header := c.w.Header()
+	header := c.Writer.Header()
 	header.Set("ETag", tag)
 	header.Set("Cache-Control", "no-cache") // browsers keep it, and ask whether it is still the same
 	header.Set("Content-Security-Policy", consolePolicy)
 	header.Set("Referrer-Policy", "no-referrer")
-	if c.r.Header.Get("If-None-Match") == tag {
-		return &answer{status: http.StatusNotModified}, nil
+	if c.Request.Header.Get("If-None-Match") == tag {
+		return &rest.Response{Status: http.StatusNotModified}, nil
 	}
 	header.Set("Content-Type", media)
-	return &answer{raw: file}, nil
+	return &rest.Response{Raw: file}, nil
 }

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/org/envoy-control-plane/api/internal/problem"
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
@@ -29,10 +30,10 @@ func checkHeaderSize(r *http.Request) error {
 	}
 	takeProtocolToken(r)
 	if _, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); len(token) > wire.MaxTokenBytes {
-		return refuse(wire.CodeHeadersTooLarge, "the token has %d bytes, which exceeds the limit of %d; "+
+		return problem.New(wire.CodeHeadersTooLarge, "the token has %d bytes, which exceeds the limit of %d; "+
 			"configure the identity provider to send only the groups that have role bindings, and sign in again",
 			len(token), wire.MaxTokenBytes)
 	}
-	return refuse(wire.CodeHeadersTooLarge, "the URL and headers have %d bytes, which exceeds the limit of %d; "+
+	return problem.New(wire.CodeHeadersTooLarge, "the URL and headers have %d bytes, which exceeds the limit of %d; "+
 		"in a browser, delete this site's cookies", size, maxHeaderBytes)
 }

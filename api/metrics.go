@@ -4,13 +4,13 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/org/envoy-control-plane/api/feed"
-	"github.com/org/envoy-control-plane/api/internal/translation"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 )
 
 // metrics of the API.
@@ -19,14 +19,11 @@ type metrics struct {
 	seconds  *prometheus.HistogramVec
 	active   prometheus.Gauge
 
-	deliveries prometheus.Counter
-	cut        *prometheus.CounterVec
-
 	translation prometheus.Histogram
 }
 
-func newMetrics(reg prometheus.Registerer, hub *feed.Hub, translations *translation.Cache) (*metrics, error) {
-	m := &metrics{
+func newMetrics() *metrics {
+	return &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "http_requests_total",
 			Help: "REST API requests, by method, path template and status code.",
@@ -40,36 +37,30 @@ func newMetrics(reg prometheus.Registerer, hub *feed.Hub, translations *translat
 			Name: "http_connections_active",
 			Help: "Open client connections to the REST API.",
 		}),
-		deliveries: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "ecp_event_deliveries_total",
-			Help: "Events sent to subscribers.",
-		}),
-		cut: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "ecp_event_subscribers_cut_total",
-			Help: "Event streams that the node closed. The reason label is the error code sent to the client.",
-		}, []string{"reason"}),
 		translation: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "ecp_translation_duration_seconds",
 			Help:    "Time taken to translate a fleet's Gateway API documents into Envoy resources.",
 			Buckets: []float64{.001, .005, .025, .1, .5, 2.5, 10},
 		}),
 	}
-	if reg == nil {
-		return m, nil
+}
+
+// registerMetrics registers the metrics of the server and of its subjects, if there is a registry.
+func (s *Server) registerMetrics() error {
+	if s.deps.Registry == nil {
+		return nil
 	}
-	subscribers := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "ecp_event_subscribers",
-		Help: "Open event streams (server-sent events and WebSocket).",
-	}, func() float64 { return float64(hub.Readers()) })
 	cached := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "ecp_translation_cache_bytes",
 		Help: "Estimated memory used to cache decoded Gateway API documents and their translations.",
-	}, func() float64 { return float64(translations.Bytes()) })
+	}, func() float64 { return float64(s.caches.translations.Bytes()) })
+	m := s.metrics
+	own := []prometheus.Collector{m.requests, m.seconds, m.active, m.translation, cached}
 	var errs []error
-	for _, c := range []prometheus.Collector{m.requests, m.seconds, m.active, m.deliveries, m.cut, subscribers, m.translation, cached} {
-		errs = append(errs, reg.Register(c))
+	for _, c := range slices.Concat(own, s.subjects.collectors()) {
+		errs = append(errs, s.deps.Registry.Register(c))
 	}
-	return m, errors.Join(errs...)
+	return errors.Join(errs...)
 }
 
 // connState counts connections. Each begins once, and ends once.
@@ -84,10 +75,10 @@ func (m *metrics) connState(_ net.Conn, state http.ConnState) {
 
 // observe counts an answered request. Unknown paths and unknown methods share one label
 // value each, so that clients cannot create series.
-func (m *metrics) observe(c *call, status int, took time.Duration) {
-	path, method := "unmatched", c.r.Method
-	if c.route != nil {
-		path = c.route.Pattern
+func (m *metrics) observe(c *rest.Call, status int, took time.Duration) {
+	path, method := "unmatched", c.Request.Method
+	if c.Route != nil {
+		path = c.Route.Pattern
 	}
 	switch method {
 	case http.MethodGet, http.MethodHead, http.MethodPut, http.MethodPost, http.MethodDelete,
@@ -96,7 +87,7 @@ func (m *metrics) observe(c *call, status int, took time.Duration) {
 		method = "other"
 	}
 	m.requests.WithLabelValues(method, path, strconv.Itoa(status)).Inc()
-	if !c.waits {
+	if !c.Waits {
 		m.seconds.WithLabelValues(method, path).Observe(took.Seconds())
 	}
 }

@@ -10,6 +10,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 	"golang.org/x/time/rate"
 
+	"github.com/org/envoy-control-plane/api/internal/problem"
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
@@ -46,7 +47,7 @@ func (l *limits) allow(caller string) bool {
 }
 
 func errTooManyRequests() error {
-	return refuse(wire.CodeTooManyRequests, "rate limit exceeded on this control plane node; retry in a second")
+	return problem.New(wire.CodeTooManyRequests, "rate limit exceeded on this control plane node; retry in a second")
 }
 
 // addressOf returns the IP address of the client. If the connection is from a configured proxy, the

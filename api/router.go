@@ -8,6 +8,8 @@ import (
 
 	"github.com/julienschmidt/httprouter"
 
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
@@ -22,10 +24,10 @@ type router struct {
 // matched gets the route from httprouter's handle to the caller.
 type matched struct {
 	http.ResponseWriter
-	route *Route
+	route *rest.Route
 }
 
-func newRouter(routes []Route) *router {
+func newRouter(routes []rest.Route) *router {
 	r := &router{tree: httprouter.New()}
 	for i := range routes {
 		route := &routes[i]
@@ -43,7 +45,7 @@ func newRouter(routes []Route) *router {
 
 // find returns the route of a method and an encoded path, with its decoded parameters;
 // nil when there is none. HEAD has the routes of GET.
-func (r *router) find(method, path string) (*Route, map[string]string) {
+func (r *router) find(method, path string) (*rest.Route, map[string]string) {
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
@@ -84,15 +86,15 @@ func (r *router) allowed(path string) []string {
 }
 
 // unrouted answers a request that has no route.
-func (r *router) unrouted(c *call) (*answer, error) {
-	allowed := r.allowed(c.r.URL.EscapedPath())
+func (r *router) unrouted(c *rest.Call) (*rest.Response, error) {
+	allowed := r.allowed(c.Request.URL.EscapedPath())
 	if allowed == nil {
-		return nil, refuse(wire.CodeUnknownPath, "unknown path %s", c.r.URL.EscapedPath())
+		return nil, problem.New(wire.CodeUnknownPath, "unknown path %s", c.Request.URL.EscapedPath())
 	}
-	c.w.Header().Set("Allow", strings.Join(allowed, ", "))
-	if c.r.Method == http.MethodOptions {
-		return &answer{status: http.StatusNoContent}, nil
+	c.Writer.Header().Set("Allow", strings.Join(allowed, ", "))
+	if c.Request.Method == http.MethodOptions {
+		return &rest.Response{Status: http.StatusNoContent}, nil
 	}
-	return nil, refuse(wire.CodeMethodNotAllowed, "%s accepts %s, not %s",
-		c.r.URL.EscapedPath(), strings.Join(allowed, ", "), c.r.Method)
+	return nil, problem.New(wire.CodeMethodNotAllowed, "%s accepts %s, not %s",
+		c.Request.URL.EscapedPath(), strings.Join(allowed, ", "), c.Request.Method)
 }

@@ -1,6 +1,6 @@
 // Package openapi embeds the OpenAPI document of the REST API. The document is not generated, and
 // nodes serve it unchanged. Tests validate every request and response against it, including those
-// of real nodes (see package checker), and api/table_test.go checks that routes, parameters, error
+// of real nodes (see package checker), and api/test/table_test.go checks that routes, parameters, error
 // codes and wire types match the document in both directions.
 package openapi
 

@@ -116,7 +116,7 @@ func TestPermissions(t *testing.T) {
 	path := strings.NewReplacer("{tenant}", "default", "{fleet}", "edge", "{revision}", "1", "{type}", "cluster",
 		"{name}", "x", "{service}", "x", "{secret}", "x", "{issuer}", "x", "{certificate}", "x", "{source}", "x", "{proxy}", "x", "{node}", "x", "{binding}", "x", "{token}", "x",
 		"{credential}", "x", "{fingerprint}", strings.Repeat("a", 64))
-	for _, route := range api.Routes() {
+	for _, route := range routeTable() {
 		if route.Scope == 0 {
 			t.Errorf("%s has no scope", route.Operation)
 		}

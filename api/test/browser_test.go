@@ -82,7 +82,7 @@ func TestQueriesAreText(t *testing.T) {
 	r := newRig(t, func(_ *rig, _ *api.Config, d *api.Deps) { d.Archive = &reports{} }).withFleet()
 	path := strings.NewReplacer("{tenant}", "default", "{fleet}", "edge", "{revision}", "1", "{type}", "cluster",
 		"{name}", "x", "{service}", "x", "{secret}", "x", "{proxy}", "x", "{node}", "x", "{binding}", "x", "{token}", "x", "{fingerprint}", "x")
-	for _, route := range api.Routes() {
+	for _, route := range routeTable() {
 		for _, parameter := range route.Query {
 			for _, bad := range []string{"a\x00", "a\xff", "\xc3"} {
 				got := r.ask(route.Method, path.Replace(route.Pattern)+"?"+parameter+"="+url.QueryEscape(bad), "", "", http.Header{})

@@ -46,9 +46,9 @@ func TestEventsThatArePrunedWhileAStreamOpens(t *testing.T) {
 
 	l.forget()
 	l.notes(1)
-	rest(t, r.events("?follow=false")) // the node has taken it in
+	remaining(t, r.events("?follow=false")) // the node has taken it in
 	close(pruned)
-	if got := numbers(t, rest(t, s)); !slices.Equal(got, upTo(1, 6)) {
+	if got := numbers(t, remaining(t, s)); !slices.Equal(got, upTo(1, 6)) {
 		t.Errorf("the events are %v", got)
 	}
 }

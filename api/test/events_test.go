@@ -170,7 +170,7 @@ func TestEventsWithoutFollow(t *testing.T) {
 	r := newRig(t)
 	r.ledger.notes(200)
 	for _, s := range []subscriber{r.events("?since=0&follow=false"), r.socket("?tenant=default&since=0&follow=false", nil)} {
-		if got := numbers(t, rest(t, s)); !slices.Equal(got, upTo(1, 200)) {
+		if got := numbers(t, remaining(t, s)); !slices.Equal(got, upTo(1, 200)) {
 			t.Errorf("events %v", got)
 		}
 	}
@@ -201,7 +201,7 @@ func TestEventFilters(t *testing.T) {
 		for _, s := range []subscriber{
 			r.events("?since=0&follow=false" + query), r.socket("?tenant=default&since=0&follow=false"+query, nil),
 		} {
-			if got := numbers(t, rest(t, s)); !slices.Equal(got, want) {
+			if got := numbers(t, remaining(t, s)); !slices.Equal(got, want) {
 				t.Errorf("%s: events %v, want %v", query, got, want)
 			}
 		}
@@ -235,7 +235,7 @@ func TestSocketsTellTheirPosition(t *testing.T) {
 	idle.close()
 	r.put("/api/v1/tenants/default/fleets/other", "").is(201)
 	again := r.socket("?tenant=default&kind=fleet_put&follow=false&since=e1/7", nil)
-	if got := numbers(t, rest(t, again)); !slices.Equal(got, []uint64{8}) || again.positions == 0 || !strings.HasPrefix(again.position, "e1/") {
+	if got := numbers(t, remaining(t, again)); !slices.Equal(got, []uint64{8}) || again.positions == 0 || !strings.HasPrefix(again.position, "e1/") {
 		t.Errorf("events %v, position %q", got, again.position)
 	}
 }
@@ -286,7 +286,7 @@ func TestClusterEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer again.close()
-	if got := rest(t, again); len(got) != 1 {
+	if got := remaining(t, again); len(got) != 1 {
 		t.Errorf("after the first there are %v", got)
 	}
 	for _, bound := range []string{mint(t, "ann", "default", "admin"), mint(t, "ann", "*", "operator")} {
@@ -461,7 +461,7 @@ func TestEventsOfARestore(t *testing.T) {
 	ends(t, sse, wire.CodeEpochChanged)
 	ends(t, ws, wire.CodeEpochChanged)
 	r.get(eventPath, wire.HeaderLastEventID, sse.id).refused(wire.CodeEpochChanged)
-	after := rest(t, r.events("?since=4&follow=false"))
+	after := remaining(t, r.events("?since=4&follow=false"))
 	if got := numbers(t, after); !slices.Equal(got, []uint64{5}) || after[0].id != "e2/5" {
 		t.Errorf("after the restore: %v", after)
 	}
@@ -494,12 +494,12 @@ func TestEventsOfANodeThatLags(t *testing.T) {
 	n.lag()
 	l.notes(3)
 	s := r.events("?since=5&follow=false")
-	if got := numbers(t, rest(t, s)); !slices.Equal(got, []uint64{6}) {
+	if got := numbers(t, remaining(t, s)); !slices.Equal(got, []uint64{6}) {
 		t.Errorf("events %v", got)
 	}
 	n.lag()
 	l.notes(2)
-	if got := numbers(t, rest(t, r.events("?since_index="+strconv.FormatUint(l.state().Index()-1, 10)+"&follow=false"))); !slices.Equal(got, []uint64{8}) {
+	if got := numbers(t, remaining(t, r.events("?since_index="+strconv.FormatUint(l.state().Index()-1, 10)+"&follow=false"))); !slices.Equal(got, []uint64{8}) {
 		t.Errorf("behind the entry: %v", got)
 	}
 	n.lag()
@@ -560,7 +560,7 @@ func TestEventsThatFellBehind(t *testing.T) {
 	r.ledger.notes(5)
 	r.ledger.forget()
 	r.ledger.notes(1)
-	rest(t, r.events("?follow=false")) // the node has taken it in
+	remaining(t, r.events("?follow=false")) // the node has taken it in
 	close(gate)
 	ends(t, s, wire.CodeTooSlow)
 }
@@ -616,7 +616,7 @@ func TestEventsGone(t *testing.T) {
 		_, err := dial(t.Context(), without.url+"/api/v1/ws"+query+"&tenant=default", nil)
 		refusedWith(t, err, wire.CodeEventsGone)
 	}
-	if got := numbers(t, rest(t, without.events("?since=1500&follow=false"))); !slices.Equal(got, upTo(1501, 1510)) {
+	if got := numbers(t, remaining(t, without.events("?since=1500&follow=false"))); !slices.Equal(got, upTo(1501, 1510)) {
 		t.Errorf("from the oldest: %v", got)
 	}
 

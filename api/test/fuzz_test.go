@@ -4,10 +4,14 @@ import (
 	"encoding/json"
 	"errors"
 	"testing"
+	"time"
 
-	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/pipeline"
+	"github.com/org/envoy-control-plane/api/internal/rest"
+	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 // FuzzChangeSet: whatever comes is either a command that holds what was
@@ -33,7 +37,7 @@ func FuzzChangeSet(f *testing.F) {
 				t.Fatalf("YAML became %q", raw)
 			}
 		}
-		got, err := api.DecodeChangeSet(raw, plainResources{})
+		got, err := decodeChangeSet(t, raw)
 		if err != nil {
 			demandProblem(t, err)
 			return
@@ -54,6 +58,16 @@ func FuzzChangeSet(f *testing.F) {
 			}
 		}
 	})
+}
+
+func decodeChangeSet(t *testing.T, raw []byte) (*fsmpb.ChangeFleet, error) {
+	if err := decode.CheckJSON(raw); err != nil {
+		return nil, err
+	}
+	deps := pipeline.Deps{Resources: plainResources{}, Translations: translation.NewCache(func(time.Duration) {})}
+	to := &fsmpb.ChangeFleet{}
+	_, err := pipeline.New(&rest.Node{}, deps).DecodeChangeSet(t.Context(), raw, to)
+	return to, err
 }
 
 func demandProblem(t *testing.T, err error) {

@@ -24,6 +24,15 @@ import (
 // readDocument reads the OpenAPI document, once for all tests.
 var readDocument = sync.OnceValues(func() (*checker.Checker, error) { return checker.New(context.Background()) })
 
+// routeTable returns the routes, which are the same for every server.
+var routeTable = sync.OnceValue(func() []api.Route {
+	server, err := api.New(api.Config{}, api.Deps{Log: slog.New(slog.DiscardHandler), Cluster: newNode(newLedger())})
+	if err != nil {
+		panic(err)
+	}
+	return server.Routes()
+})
+
 // rig is one server under test, spoken to over real HTTP. Every exchange is
 // held against the OpenAPI document.
 type rig struct {

@@ -34,7 +34,7 @@ func details(warnings []wire.FieldError) string {
 	return strings.Join(out, "; ")
 }
 
-func history(r *rig, path string) string {
+func versionsAt(r *rig, path string) string {
 	r.t.Helper()
 	var out []string
 	for _, p := range decoded[wire.List[wire.PastEndpoints]](r.get(path+"/history"), 200).Items {
@@ -58,7 +58,7 @@ func TestEmptiedServices(t *testing.T) {
 	if w := decoded[wire.EndpointsWritten](r.put(shopPath+"?dry_run=true", "{}"), 200); details(w.Warnings) != emptied || w.RollbackTo != 1 {
 		t.Errorf("a dry run: %+v", w)
 	}
-	if got := history(r, shopPath); got != "" {
+	if got := versionsAt(r, shopPath); got != "" {
 		t.Errorf("after the dry run there is a history: %s", got)
 	}
 	for _, body := range []string{"{}", "{}", hosts(0)} { // a warning each time: it is still so
@@ -66,7 +66,7 @@ func TestEmptiedServices(t *testing.T) {
 			t.Errorf("emptied: %+v", w)
 		}
 	}
-	if got := history(r, shopPath); got != "2:0 1:2" {
+	if got := versionsAt(r, shopPath); got != "2:0 1:2" {
 		t.Errorf("history: %s", got)
 	}
 	if w := decoded[wire.EndpointsWritten](r.post(shopPath+"/rollback?dry_run=true", `{"to":1}`), 200); !w.DryRun || w.Warnings != nil {
@@ -83,7 +83,7 @@ func TestEmptiedServices(t *testing.T) {
 	if d := decoded[wire.Deleted](r.delete(shopPath+"?force=true"), 200); d.Warnings == nil || details(*d.Warnings) != deleted || d.RollbackTo != 5 {
 		t.Errorf("deleted: %+v", d)
 	}
-	if got := history(r, shopPath); got != "5:2 4:0 3:0 2:0 1:2" {
+	if got := versionsAt(r, shopPath); got != "5:2 4:0 3:0 2:0 1:2" {
 		t.Errorf("history: %s", got)
 	}
 	const services = "/api/v1/tenants/default/endpoints"
@@ -110,7 +110,7 @@ func TestPastThatIsNotThere(t *testing.T) {
 	r.get(shopPath + "/history").refused(wire.CodeEndpointsNotFound)
 	r.post(shopPath+"/rollback", "").refused(wire.CodeEndpointsNotFound)
 	r.put(shopPath, "{}").is(201)
-	if got := history(r, shopPath); got != "" {
+	if got := versionsAt(r, shopPath); got != "" {
 		t.Errorf("history: %s", got)
 	}
 	r.get(shopPath + "/history?n=7").refused(wire.CodeEndpointsNotFound)

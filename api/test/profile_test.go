@@ -50,7 +50,7 @@ func TestProfiles(t *testing.T) {
 	r.get(profilesPath+"cpu?seconds=1").wantProfile("cpu", "nanoseconds")
 	r.get(profilesPath+"heap?node=n1").wantProfile("inuse_space", "alloc_objects")
 	// The profile is compressed only once, whatever the client accepts.
-	r.get(profilesPath+"goroutine", "Accept-Encoding", "gzip").wantProfile("goroutine", "api_test.TestProfiles")
+	r.get(profilesPath+"goroutine", "Accept-Encoding", "gzip").wantProfile("goroutine", "test_test.TestProfiles")
 }
 
 func TestInvalidProfileRequests(t *testing.T) {

@@ -115,7 +115,7 @@ func TestDeprecatedSignedKeys(t *testing.T) {
 	const path, issuer, audience = "/api/v1/tenants", "https://id.example", "ecp"
 	oldKey, oldKeys := newKey()
 	providerKey, providerKeys := newKey()
-	signed := api.Signed{Keys: oldKeys, Issuer: issuer, Audience: audience}
+	signed := api.Signed{Keys: oldKeys, Issuer: issuer, Audience: audience} //nolint:staticcheck // the deprecated field must keep working
 	configure := func(_ *rig, c *api.Config, _ *api.Deps) { c.Signed = signed }
 
 	r := newRig(t, configure)

@@ -256,7 +256,7 @@ func (w harmfulWrite) sender(t *testing.T, h harm) func(query string, header ...
 }
 
 func (w harmfulWrite) route() api.Route {
-	routes := api.Routes()
+	routes := routeTable()
 	return routes[slices.IndexFunc(routes, func(r api.Route) bool { return r.Operation == w.operation })]
 }
 
@@ -317,7 +317,7 @@ func TestEveryWriteIsReviewedOrExempt(t *testing.T) {
 			known = append(known, w.operation)
 		}
 	}
-	for _, route := range api.Routes() {
+	for _, route := range routeTable() {
 		writes := route.Method != http.MethodGet && strings.Contains(route.Pattern, "{tenant}")
 		if writes && !slices.Contains(known, route.Operation) {
 			t.Errorf("%s has neither a row in the table of harms nor an exemption", route.Operation)

@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/org/envoy-control-plane/api"
+	"github.com/org/envoy-control-plane/api/internal/history"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
@@ -122,7 +123,7 @@ func (w *world) record() {
 		if ev.Index <= after {
 			continue
 		}
-		raw, err := api.EncodeEvent(ev)
+		raw, err := history.EncodeEvent(ev)
 		if err != nil {
 			w.t.Fatal(err)
 		}

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api"
+	"github.com/org/envoy-control-plane/api/internal/livetraffic"
+	"github.com/org/envoy-control-plane/api/internal/rest"
+	"github.com/org/envoy-control-plane/api/internal/sitehealth"
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -36,11 +39,28 @@ func (hosts refusingHosts) Send(ctx context.Context, p probe.Probe) (*probe.Repo
 	return report, nil
 }
 
+// siteReporter returns a function that gets the problems of the default tenant's sites, and those that
+// probes add. The API shows only their sum.
+func siteReporter(d *api.Deps) func(context.Context) (known, probed sitelist.Report) {
+	node := &rest.Node{Cluster: d.Cluster, Log: d.Log}
+	board := &sitelist.Board{}
+	health := sitehealth.New(node, sitehealth.Deps{
+		Traffic:   livetraffic.New(node, livetraffic.Deps{Judgements: board, Traffic: d.Traffic}),
+		SiteLists: sitelist.NewCache(), Judgements: board, Probes: d.Probes,
+	})
+	return func(ctx context.Context) (known, probed sitelist.Report) {
+		st := node.State()
+		return health.Problems(ctx, st, "default", nil), health.ProbeIdleSites(ctx, st, "default", nil)
+	}
+}
+
 func TestProbesOfIdleSites(t *testing.T) {
 	t.Parallel()
+	var siteReports func(context.Context) (known, probed sitelist.Report)
 	r := newRig(t, withEnvoy, func(_ *rig, _ *api.Config, d *api.Deps) {
 		d.Traffic = siteTraffic(map[string][2]float64{"busy.route.rest": {1, 0}, "busy.route.cart": {1, 0}}, nil)
 		d.Probes = refusingHosts{"busy.test", "wiki.test"}
+		siteReports = siteReporter(d)
 	}).withFleet()
 	names := []string{"busy", "wiki"}
 	for i := range 60 { // more than one batch
@@ -49,7 +69,7 @@ func TestProbesOfIdleSites(t *testing.T) {
 	r.putWebEndpoint()
 	r.change(web, rawSites(names...))
 	connect(t, r.ledger, "default", "edge", "p", "10.0.0.1:1", 1)
-	known, probed := r.server.SiteReports(peerwait.With(t.Context(), time.Second))
+	known, probed := siteReports(peerwait.With(t.Context(), time.Second))
 	want := []sitelist.Problem{{Fleet: "edge", Subject: "wiki.test", Cause: "10.0.0.5:80 refused the connection", Origin: sitelist.FromProbe}}
 	if known.Sites != 62 || len(known.Problems) > 0 || !slices.Equal(probed.Problems, want) {
 		t.Errorf("known: %+v, probed: %+v", known, probed)
@@ -58,7 +78,7 @@ func TestProbesOfIdleSites(t *testing.T) {
 	// Without a leader's judgement, the node makes its own.
 	r.put("/api/v1/tenants/default/endpoints/web", `{"endpoints": []}`).is(200)
 	r.put(fleetPath, `{"settings": {"probe": "off"}}`).is(200)
-	known, probed = r.server.SiteReports(t.Context())
+	known, probed = siteReports(t.Context())
 	if len(known.Problems) != 62 || known.Problems[0].Origin != sitelist.FromEndpoints || len(probed.Problems) > 0 {
 		t.Errorf("known: %+v, probed: %+v", known, probed)
 	}

@@ -227,8 +227,8 @@ func take(t *testing.T, s subscriber, n int) []delivery {
 	return got
 }
 
-// rest reads to a proper end.
-func rest(t *testing.T, s subscriber) []delivery {
+// remaining reads to a proper end.
+func remaining(t *testing.T, s subscriber) []delivery {
 	t.Helper()
 	var got []delivery
 	for {

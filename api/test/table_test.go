@@ -36,7 +36,7 @@ func document(t *testing.T) *openapi3.T {
 func TestTableAndDocumentAgree(t *testing.T) {
 	t.Parallel()
 	var table, doc []string
-	for _, r := range api.Routes() {
+	for _, r := range routeTable() {
 		query := slices.Sorted(slices.Values(r.Query))
 		table = append(table, row(r.Method, r.Pattern, r.Operation, query, r.Scope == api.ScopeOpen))
 	}
@@ -203,7 +203,7 @@ func fields(t reflect.Type) (all, always []string) {
 // constants returns the codes of package wire by their Go names.
 func constants(t *testing.T) map[string]wire.Code {
 	t.Helper()
-	file, err := parser.ParseFile(token.NewFileSet(), "wire/code.go", nil, 0)
+	file, err := parser.ParseFile(token.NewFileSet(), "../wire/code.go", nil, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -30,13 +30,15 @@ var limitSections = []struct {
 	limits []string
 }{
 	{"Requests to the REST API", []string{
-		"api/wire.MaxBodyBytes", "api.Config.RequestLimit", "api.maxStatusWait", "--caller-rate",
-		"api/internal/authn.MaxTokenLife", "fsm.maxRememberedFor", "api.maxTranslatedBytes", "api/wire.MaxTokenBytes",
+		"api/wire.MaxBodyBytes", "api.Config.RequestLimit", "api/internal/proxies.maxStatusWait", "--caller-rate",
+		"api/internal/authn.MaxTokenLife", "fsm.maxRememberedFor",
+		"api/internal/pipeline.MaxTranslatedBytes", "api/wire.MaxTokenBytes",
 		"api/internal/turn.largeReadBytes", "api/internal/turn.maxTenantReads",
-		"api/internal/turn.maxNodeReads", "api.maxPeerWait",
+		"api/internal/turn.maxNodeReads", "api/internal/rest.MaxPeerWait",
 	}},
 	{"Names and sites", []string{
-		"api.ownName", "api.maxCertificateNames", "internal/site.maxTargets", "internal/site.maxPaths",
+		"api/internal/rest.ownName", "api/internal/certificates.maxCertificateNames",
+		"internal/site.maxTargets", "internal/site.maxPaths",
 		"internal/site.maxMaintenanceBytes", "internal/site.maxAliases", "cmd/ecpctl/internal/sitefile.maxFileBytes",
 		"internal/gateway/policyapi.MaxBufferedSiteBytes",
 	}},
@@ -83,7 +85,8 @@ var limitSections = []struct {
 	{"Agents", []string{"fsm.maxJoinTokens", "internal/agent/upgrade.maxSilence", "fsm.crashInterval"}},
 	{"Event streams", []string{"--event-streams", "api.Config.EventWrite"}},
 	{"Lists in responses", []string{
-		"api/wire.DefaultLimit", "api/wire.MaxLimit", "api/wire.MaxPageBytes", "archive.maxRange", "api.maxReverted",
+		"api/wire.DefaultLimit", "api/wire.MaxLimit", "api/wire.MaxPageBytes", "archive.maxRange",
+		"api/internal/fleets.maxReverted",
 	}},
 	{"Explaining requests", []string{
 		"internal/revision/explain.maxDecodedBytes", "internal/revision/impact.maxComparedBytes",
@@ -91,7 +94,7 @@ var limitSections = []struct {
 	{"Nodes", []string{
 		"cluster.maxVoters", "cluster.maxServers", "cmd/envoy-control-plane/internal/metrics.maxFleetSeries",
 		"cmd/envoy-control-plane/internal/metrics.maxRenewedSeries",
-		"api.maxFailingSites", "internal/diagnosis.maxNamed", "cluster.maxMessageBytes",
+		"api/internal/sitehealth.maxFailingSites", "internal/diagnosis.maxNamed", "cluster.maxMessageBytes",
 		"api/internal/translation.maxCacheBytes", "api/internal/sitelist.maxCacheBytes",
 	}},
 }

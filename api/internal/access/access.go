@@ -1,4 +1,4 @@
-package api
+package access
 
 import (
 	"iter"
@@ -7,18 +7,21 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/internal/authn"
+	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-func whoami(s *Server, c *call, st *fsm.State) (any, error) {
-	who := c.principal
-	out := wire.Whoami{Subject: who.ID, Roles: []string{}, Grants: []wire.Grant{}, Expires: timeJSON(who.Expires), Grafana: s.cfg.Grafana}
-	out.ClusterID, out.TrustDomain = st.Identity().GetClusterId(), s.cfg.TrustDomain
+func (s *Service) whoami(c *rest.Call, st *fsm.State) (any, error) {
+	who := c.Principal
+	out := wire.Whoami{Subject: who.ID, Roles: []string{}, Grants: []wire.Grant{}, Expires: timeJSON(who.Expires), Grafana: s.deps.Grafana}
+	out.ClusterID, out.TrustDomain = st.Identity().GetClusterId(), s.deps.TrustDomain
 	out.Name = who.Name
-	if tokens, ok := s.auth.(*authn.Authenticator); ok {
-		groups, email, warning := tokens.Profile(c.r)
+	if tokens := s.deps.Tokens; tokens != nil {
+		groups, email, warning := tokens.Profile(c.Request)
 		out.Groups, out.Warning = groups, warning
 		out.Email, out.EmailVerified = email.Address, email.Verified
 	}
@@ -47,20 +50,13 @@ func timeJSON(t time.Time) *time.Time {
 	return new(t.UTC())
 }
 
-func nanosJSON(nanos int64) *time.Time {
-	if nanos == 0 {
-		return nil
-	}
-	return new(time.Unix(0, nanos).UTC())
-}
-
 func grantJSON(g *fsmpb.Grant) wire.Grant {
 	return wire.Grant{Role: authn.RoleName(g.GetRole()), Tenant: g.GetTenant(), Fleet: g.GetFleet()}
 }
 
 // manages reports whether the caller administers all that a grant is for.
-func (c *call) manages(g *fsmpb.Grant) bool {
-	return c.principal.Has(admin, g.GetTenant(), g.GetFleet())
+func manages(c *rest.Call, g *fsmpb.Grant) bool {
+	return c.Principal.Has(rest.Admin, g.GetTenant(), g.GetFleet())
 }
 
 func bindingJSON(b *fsmpb.Binding) wire.Binding {
@@ -68,36 +64,36 @@ func bindingJSON(b *fsmpb.Binding) wire.Binding {
 	return wire.Binding{
 		Name: b.GetName(), Subject: b.GetSubject(), Group: b.GetGroup(), Email: b.GetEmail(),
 		Role: g.Role, Tenant: g.Tenant, Fleet: g.Fleet,
-		Index: b.GetIndex(), At: instantJSON(b.GetAt()), By: b.GetBy(),
+		Index: b.GetIndex(), At: rest.Time(b.GetAt()), By: b.GetBy(),
 	}
 }
 
-func listBindings(_ *Server, c *call, st *fsm.State) (any, error) {
-	p, err := c.page("bindings")
+func listBindings(c *rest.Call, st *fsm.State) (any, error) {
+	p, err := c.Page("bindings")
 	if err != nil {
 		return nil, err
 	}
-	return paged(p, st.Access().Bindings(p.after), (*fsmpb.Binding).GetName,
-		func(b *fsmpb.Binding) bool { return c.manages(b.Grant) }, bindingJSON), nil
+	return rest.Paginate(p, st.Access().Bindings(p.After), (*fsmpb.Binding).GetName,
+		func(b *fsmpb.Binding) bool { return manages(c, b.Grant) }, bindingJSON), nil
 }
 
-func getBinding(_ *Server, c *call, st *fsm.State) (any, error) {
-	b, ok := st.Access().Binding(c.param("binding"))
-	if !ok || !c.manages(b.Grant) {
-		return nil, refuse(wire.CodeBindingNotFound, "there is no role binding %q", c.param("binding"))
+func getBinding(c *rest.Call, st *fsm.State) (any, error) {
+	b, ok := st.Access().Binding(c.Param("binding"))
+	if !ok || !manages(c, b.Grant) {
+		return nil, problem.New(wire.CodeBindingNotFound, "there is no role binding %q", c.Param("binding"))
 	}
 	return bindingJSON(b), nil
 }
 
-func (s *Server) putBinding(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) putBinding(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
 	var in wire.BindingPut
-	d := decodeBody(raw, &in)
+	d := rest.DecodeBody(raw, &in)
 	command := &fsmpb.PutBinding{
-		Name: c.param("binding"), Grant: d.grant(in.Role, in.Tenant, in.Fleet),
+		Name: c.Param("binding"), Grant: decodeGrant(d, in.Role, in.Tenant, in.Fleet),
 		Subject: d.Text("subject", in.Subject, authn.MaxSubjectBytes), Group: d.Text("group", in.Group, authn.MaxSubjectBytes),
 		Email: d.Text("email", in.Email, authn.MaxSubjectBytes),
 	}
@@ -111,33 +107,33 @@ func (s *Server) putBinding(c *call) (*answer, error) {
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	old, exists := s.deps.Cluster.State().Access().Binding(command.Name)
-	if err := c.mayGrant(command.Grant, exists, old.GetGrant()); err != nil {
+	old, exists := s.node.State().Access().Binding(command.Name)
+	if err := mayGrant(c, command.Grant, exists, old.GetGrant()); err != nil {
 		return nil, err
 	}
-	r, err := s.propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutBinding{PutBinding: command}})
+	r, err := s.node.Propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutBinding{PutBinding: command}})
 	if err != nil {
 		return nil, err
 	}
 	return accessWritten(command.Name, r), nil
 }
 
-func accessWritten(name string, r *fsmpb.Result) *answer {
-	return &answer{status: statusOf(r), body: wire.AccessWritten{Name: name, Index: r.GetIndex(), Unchanged: r.GetUnchanged()}}
+func accessWritten(name string, r *fsmpb.Result) *rest.Response {
+	return &rest.Response{Status: rest.WriteStatus(r), Body: wire.AccessWritten{Name: name, Index: r.GetIndex(), Unchanged: r.GetUnchanged()}}
 }
 
-// grant converts a role and its scope. A role that is missing is mayGrant's to refuse.
-func (d decoder) grant(role, tenant, fleet string) *fsmpb.Grant {
+// decodeGrant converts a role and its scope. A role that is missing is mayGrant's to refuse.
+func decodeGrant(d *decode.Decoder, role, tenant, fleet string) *fsmpb.Grant {
 	r, err := authn.ParseRole(role)
 	if err != nil && d.Valid("role") {
 		d.Fail(wire.CodeInvalid, "role", "must be \"viewer\", \"operator\" or \"admin\", not %.40q", role)
 	}
-	return &fsmpb.Grant{Role: r, Tenant: d.ownName("tenant", tenant), Fleet: d.ownName("fleet", fleet)}
+	return &fsmpb.Grant{Role: r, Tenant: decodeName(d, "tenant", tenant), Fleet: decodeName(d, "fleet", fleet)}
 }
 
-// ownName returns the name of a tenant or fleet, "" for none.
-func (d decoder) ownName(path, name string) string {
-	if detail := checkOwnName(name); name != "" && detail != "" {
+// decodeName returns the name of a tenant or fleet, "" for none.
+func decodeName(d *decode.Decoder, path, name string) string {
+	if detail := rest.CheckStrictName(name); name != "" && detail != "" {
 		d.Fail(wire.CodeInvalidName, path, "%s", detail)
 	}
 	return name
@@ -145,63 +141,60 @@ func (d decoder) ownName(path, name string) string {
 
 // mayGrant refuses to give what the caller does not administer, and to replace what others have
 // given.
-func (c *call) mayGrant(g *fsmpb.Grant, exists bool, old *fsmpb.Grant) error {
+func mayGrant(c *rest.Call, g *fsmpb.Grant, exists bool, old *fsmpb.Grant) error {
 	switch {
-	case g.Role == noRole:
-		return refuseAll([]wire.FieldError{{Path: "role", Detail: "a role is required: viewer, operator or admin", Code: wire.CodeInvalid}})
-	case !c.manages(g):
-		return refuse(wire.CodeForbidden, "granting this role requires the admin role for the same or a wider scope")
-	case exists && !c.manages(old):
-		return refuse(wire.CodeForbidden, "a token or role binding with this name already exists in a scope (fleet, tenant or cluster) that you do not administer")
+	case g.Role == rest.NoRole:
+		return problem.InvalidBody([]wire.FieldError{{Path: "role", Detail: "a role is required: viewer, operator or admin", Code: wire.CodeInvalid}})
+	case !manages(c, g):
+		return problem.New(wire.CodeForbidden, "granting this role requires the admin role for the same or a wider scope")
+	case exists && !manages(c, old):
+		return problem.New(wire.CodeForbidden, "a token or role binding with this name already exists in a scope (fleet, tenant or cluster) that you do not administer")
 	}
 	return nil
 }
 
-func (s *Server) deleteBinding(c *call) (*answer, error) {
-	st, err := s.confirmed(c.ctx)
+func (s *Service) deleteBinding(c *rest.Call) (*rest.Response, error) {
+	st, err := s.node.ConfirmedState(c.Ctx)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := getBinding(s, c, st); err != nil {
+	if _, err := getBinding(c, st); err != nil {
 		return nil, err
 	}
-	return s.delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteBinding{DeleteBinding: &fsmpb.DeleteBinding{Name: c.param("binding")}}})
+	return s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteBinding{DeleteBinding: &fsmpb.DeleteBinding{Name: c.Param("binding")}}})
 }
 
 func tokenJSON(t *fsmpb.Token) wire.Token {
 	g := grantJSON(t.GetGrant())
 	return wire.Token{
-		Name: t.GetName(), Role: g.Role, Tenant: g.Tenant, Fleet: g.Fleet, Expires: nanosJSON(t.GetExpiresAt()),
-		Index: t.GetIndex(), At: instantJSON(t.GetAt()), By: t.GetBy(),
+		Name: t.GetName(), Role: g.Role, Tenant: g.Tenant, Fleet: g.Fleet, Expires: rest.OptionalTime(t.GetExpiresAt()),
+		Index: t.GetIndex(), At: rest.Time(t.GetAt()), By: t.GetBy(),
 	}
 }
 
-func listTokens(_ *Server, c *call, st *fsm.State) (any, error) {
-	p, err := c.page("tokens")
+func listTokens(c *rest.Call, st *fsm.State) (any, error) {
+	p, err := c.Page("tokens")
 	if err != nil {
 		return nil, err
 	}
 	now := time.Now().UnixNano()
-	return paged(p, st.Access().Tokens(p.after), (*fsmpb.Token).GetName, func(t *fsmpb.Token) bool {
-		return c.manages(t.Grant) && (t.ExpiresAt == 0 || t.ExpiresAt > now)
+	return rest.Paginate(p, st.Access().Tokens(p.After), (*fsmpb.Token).GetName, func(t *fsmpb.Token) bool {
+		return manages(c, t.Grant) && (t.ExpiresAt == 0 || t.ExpiresAt > now)
 	}, tokenJSON), nil
 }
 
-// tokenNames are the names of tokens, which are a part of them.
-var tokenNames = regexp.MustCompile(`^[A-Za-z0-9]([-A-Za-z0-9._]{0,61}[A-Za-z0-9])?$`)
-
 // putToken makes a token. It ignores an Idempotency-Key: nobody knows the secret of the first attempt,
 // so each attempt makes a new one, and the last one counts.
-func (s *Server) putToken(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) putToken(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
 	var in wire.TokenPut
-	d := decodeBody(raw, &in)
-	command := &fsmpb.PutToken{Name: c.param("token"), Grant: d.grant(in.Role, in.Tenant, in.Fleet)}
-	if !tokenNames.MatchString(command.Name) {
-		return nil, refuse(wire.CodeInvalidName, "a token name must consist of 1 to 63 letters, digits, '-', '.' or '_'")
+	d := rest.DecodeBody(raw, &in)
+	command := &fsmpb.PutToken{Name: c.Param("token"), Grant: decodeGrant(d, in.Role, in.Tenant, in.Fleet)}
+	if !rest.TokenNamePattern.MatchString(command.Name) {
+		return nil, problem.New(wire.CodeInvalidName, "a token name must consist of 1 to 63 letters, digits, '-', '.' or '_'")
 	}
 	if t := in.Expires; t != nil && !t.IsZero() {
 		if command.ExpiresAt = t.UnixNano(); !t.After(time.Now()) {
@@ -211,48 +204,48 @@ func (s *Server) putToken(c *call) (*answer, error) {
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	old, exists := s.deps.Cluster.State().Access().Token(command.Name)
-	if err := c.mayGrant(command.Grant, exists, old.GetGrant()); err != nil {
+	old, exists := s.node.State().Access().Token(command.Name)
+	if err := mayGrant(c, command.Grant, exists, old.GetGrant()); err != nil {
 		return nil, err
 	}
-	c.r.Header.Del(wire.HeaderIdempotencyKey)
+	c.Request.Header.Del(wire.HeaderIdempotencyKey)
 	var token string
 	token, command.Hash = authn.NewToken(command.Name)
-	r, err := s.propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutToken{PutToken: command}})
+	r, err := s.node.Propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutToken{PutToken: command}})
 	if err != nil {
 		return nil, err
 	}
-	return &answer{status: statusOf(r), body: wire.TokenMade{Name: command.Name, Token: token, Index: r.GetIndex()}}, nil
+	return &rest.Response{Status: rest.WriteStatus(r), Body: wire.TokenMade{Name: command.Name, Token: token, Index: r.GetIndex()}}, nil
 }
 
-func (s *Server) revokeToken(c *call) (*answer, error) {
-	st, err := s.confirmed(c.ctx)
+func (s *Service) revokeToken(c *rest.Call) (*rest.Response, error) {
+	st, err := s.node.ConfirmedState(c.Ctx)
 	if err != nil {
 		return nil, err
 	}
-	if row, ok := st.Access().Token(c.param("token")); !ok || !c.manages(row.Grant) {
-		return nil, refuse(wire.CodeTokenNotFound, "there is no token %q", c.param("token"))
+	if row, ok := st.Access().Token(c.Param("token")); !ok || !manages(c, row.Grant) {
+		return nil, problem.New(wire.CodeTokenNotFound, "there is no token %q", c.Param("token"))
 	}
-	return s.delete(c, &fsmpb.Command{Op: &fsmpb.Command_RevokeToken{RevokeToken: &fsmpb.RevokeToken{Name: c.param("token")}}})
+	return s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_RevokeToken{RevokeToken: &fsmpb.RevokeToken{Name: c.Param("token")}}})
 }
 
-func listRevocations(_ *Server, c *call, st *fsm.State) (any, error) {
-	return c.revocations("revoked certificates", st.Access().Revocations)
+func listRevocations(c *rest.Call, st *fsm.State) (any, error) {
+	return revocationPage(c, "revoked certificates", st.Access().Revocations)
 }
 
-func listRevokedTokens(_ *Server, c *call, st *fsm.State) (any, error) {
-	return c.revocations("revoked tokens", st.Access().RevokedTokens)
+func listRevokedTokens(c *rest.Call, st *fsm.State) (any, error) {
+	return revocationPage(c, "revoked tokens", st.Access().RevokedTokens)
 }
 
-func (c *call) revocations(kind string, after func(string) iter.Seq[*fsmpb.Revocation]) (any, error) {
-	p, err := c.page(kind)
+func revocationPage(c *rest.Call, kind string, after func(string) iter.Seq[*fsmpb.Revocation]) (any, error) {
+	p, err := c.Page(kind)
 	if err != nil {
 		return nil, err
 	}
-	return paged(p, after(p.after), (*fsmpb.Revocation).GetFingerprint, nil, func(r *fsmpb.Revocation) wire.Revocation {
+	return rest.Paginate(p, after(p.After), (*fsmpb.Revocation).GetFingerprint, nil, func(r *fsmpb.Revocation) wire.Revocation {
 		return wire.Revocation{
-			Fingerprint: r.GetFingerprint(), NotAfter: nanosJSON(r.GetNotAfter()), Message: r.GetMessage(),
-			Index: r.GetIndex(), At: instantJSON(r.GetAt()), By: r.GetBy(),
+			Fingerprint: r.GetFingerprint(), NotAfter: rest.OptionalTime(r.GetNotAfter()), Message: r.GetMessage(),
+			Index: r.GetIndex(), At: rest.Time(r.GetAt()), By: r.GetBy(),
 		}
 	}), nil
 }
@@ -260,36 +253,36 @@ func (c *call) revocations(kind string, after func(string) iter.Seq[*fsmpb.Revoc
 // fingerprints are SHA-256 in lower case.
 var fingerprints = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
-func (s *Server) revokeCertificate(c *call) (*answer, error) {
-	fingerprint := c.param("fingerprint")
+func (s *Service) revokeCertificate(c *rest.Call) (*rest.Response, error) {
+	fingerprint := c.Param("fingerprint")
 	if !fingerprints.MatchString(fingerprint) {
-		return nil, refuse(wire.CodeInvalidName, "the fingerprint must be the certificate's SHA-256 hash as 64 lowercase hexadecimal digits")
+		return nil, problem.New(wire.CodeInvalidName, "the fingerprint must be the certificate's SHA-256 hash as 64 lowercase hexadecimal digits")
 	}
 	return s.revoke(c, &fsmpb.RevokeCertificate{Fingerprint: fingerprint})
 }
 
 // revokeSigned revokes a signed token, until it has expired for sure.
-func (s *Server) revokeSigned(c *call) (*answer, error) {
+func (s *Service) revokeSigned(c *rest.Call) (*rest.Response, error) {
 	return s.revoke(c, &fsmpb.RevokeCertificate{
-		Fingerprint: c.param("credential"), Token: true, NotAfter: time.Now().Add(authn.MaxTokenLife + 2*authn.ClockSkew).UnixNano(),
+		Fingerprint: c.Param("credential"), Token: true, NotAfter: time.Now().Add(authn.MaxTokenLife + 2*authn.ClockSkew).UnixNano(),
 	})
 }
 
-func (s *Server) revoke(c *call, command *fsmpb.RevokeCertificate) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) revoke(c *rest.Call, command *fsmpb.RevokeCertificate) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
 	var in wire.RevocationPut
-	d := decodeBody(raw, &in)
-	command.Message = d.Text("message", in.Message, maxMessageBytes)
+	d := rest.DecodeBody(raw, &in)
+	command.Message = d.Text("message", in.Message, rest.MaxMessageBytes)
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
 	if t := in.NotAfter; t != nil && !t.IsZero() {
 		command.NotAfter = t.UnixNano()
 	}
-	r, err := s.propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_RevokeCertificate{RevokeCertificate: command}})
+	r, err := s.node.Propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_RevokeCertificate{RevokeCertificate: command}})
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package api
+package admin
 
 import (
 	"context"
@@ -6,6 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/diagnose"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -13,17 +16,17 @@ import (
 )
 
 // diagnose returns the cluster's report, and the details of its nodes if there are any.
-func (s *Server) diagnose(ctx context.Context) (*fsmpb.ClusterReport, map[string]diagnosis.Node, error) {
+func (s *Service) diagnose(ctx context.Context) (*fsmpb.ClusterReport, map[string]diagnosis.Node, error) {
 	if s.deps.Diagnose == nil {
-		report, err := s.deps.Cluster.Report(ctx)
+		report, err := s.node.Cluster.Report(ctx)
 		return report, nil, err
 	}
 	report, nodes := s.deps.Diagnose(ctx)
 	return report, nodes, nil
 }
 
-func getCluster(s *Server, c *call, st *fsm.State) (any, error) {
-	r, details, err := s.diagnose(c.ctx)
+func (s *Service) getCluster(c *rest.Call, st *fsm.State) (any, error) {
+	r, details, err := s.diagnose(c.Ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -33,18 +36,18 @@ func getCluster(s *Server, c *call, st *fsm.State) (any, error) {
 	}
 	for i, n := range r.GetNodes() {
 		out.Nodes[i] = nodeJSON(n)
-		out.Nodes[i].Problem = detailFor(c.principal, nodeProblem(n, details[n.GetId()]))
+		out.Nodes[i].Problem = rest.Redact(c.Principal, diagnose.NodeProblem(n, details[n.GetId()]))
 	}
 	out.Archive = wire.ArchiveStatus{LastSeq: st.Seq(), ArchivedSeq: st.ArchivedSeq(), OutboxBytes: st.OutboxBytes()}
-	out.Archive.State, out.Archive.Reason = s.archiveState(r.GetArchive())
+	out.Archive.State, out.Archive.Reason = s.deps.History.ArchiveState(r.GetArchive())
 	if now := st.ReadOnly(); now != nil {
 		out.ReadOnly = new(readOnlyJSON(now))
 	}
 	if b := r.GetBackup(); b != nil {
 		out.Backup = backupJSON(b)
 	}
-	if !administers(c.principal) {
-		hideAddresses(&out, c.principal)
+	if !rest.IsClusterAdmin(c.Principal) {
+		hideAddresses(&out, c.Principal)
 	}
 	return out, nil
 }
@@ -54,11 +57,11 @@ func getCluster(s *Server, c *call, st *fsm.State) (any, error) {
 func hideAddresses(out *wire.Cluster, from fsm.Principal) {
 	for i := range out.Nodes {
 		n := &out.Nodes[i]
-		n.Address, n.APIAddress, n.XDSAddress, n.Reason, n.Warning = "", "", "", detailFor(from, n.Reason), detailFor(from, n.Warning)
+		n.Address, n.APIAddress, n.XDSAddress, n.Reason, n.Warning = "", "", "", rest.Redact(from, n.Reason), rest.Redact(from, n.Warning)
 	}
-	out.Archive.Reason = detailFor(from, out.Archive.Reason)
+	out.Archive.Reason = rest.Redact(from, out.Archive.Reason)
 	if b := out.Backup; b != nil {
-		b.Target, b.Reason = "", detailFor(from, b.Reason)
+		b.Target, b.Reason = "", rest.Redact(from, b.Reason)
 	}
 }
 
@@ -86,13 +89,13 @@ func nodeJSON(n *fsmpb.NodeReport) wire.Node {
 		Applied: n.GetApplied(), Streams: n.GetStreams(), Build: n.GetBuild(), Zone: n.GetZone(),
 		APIAddress: n.GetApiAddress(), XDSAddress: n.GetXdsAddress(), Reason: n.GetReason(),
 		Stale: n.GetStale(), Draining: n.GetDraining(), SupportedLevel: n.GetSupportedLevel(),
-		CertificateExpiry: instantJSON(n.GetCertificateExpiry()), Warning: strings.Join(n.GetWarnings(), "; "),
+		CertificateExpiry: rest.Time(n.GetCertificateExpiry()), Warning: strings.Join(n.GetWarnings(), "; "),
 	}
 }
 
 // member refuses the name of an unknown node.
-func (s *Server) member(c *call, node string) error {
-	r, err := s.deps.Cluster.Report(c.ctx)
+func (s *Service) member(c *rest.Call, node string) error {
+	r, err := s.node.Cluster.Report(c.Ctx)
 	if err != nil {
 		return err
 	}
@@ -101,17 +104,17 @@ func (s *Server) member(c *call, node string) error {
 			return nil
 		}
 	}
-	return refuse(wire.CodeNodeNotFound, "the control plane cluster has no node %q", node)
+	return problem.New(wire.CodeNodeNotFound, "the control plane cluster has no node %q", node)
 }
 
-func (s *Server) transferLeader(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) transferLeader(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
 	var to wire.LeaderTransfer // without a name the cluster picks the node
-	d := decodeBody(raw, &to)
-	d.Text("node", to.Node, maxNameBytes)
+	d := rest.DecodeBody(raw, &to)
+	d.Text("node", to.Node, rest.MaxNameBytes)
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
@@ -120,36 +123,36 @@ func (s *Server) transferLeader(c *call) (*answer, error) {
 			return nil, err
 		}
 	}
-	if err := s.deps.Cluster.TransferLeadership(c.ctx, to.Node); err != nil {
-		return nil, s.outcomeUnknown(c, err)
+	if err := s.deps.Cluster.TransferLeadership(c.Ctx, to.Node); err != nil {
+		return nil, s.node.OutcomeUnknown(c, err)
 	}
-	return &answer{body: wire.LeaderTransferred{Leader: s.deps.Cluster.LeaderID()}}, nil
+	return &rest.Response{Body: wire.LeaderTransferred{Leader: s.deps.Cluster.LeaderID()}}, nil
 }
 
-func (s *Server) removeNode(c *call) (*answer, error) {
-	node := c.param("node")
-	dry, err := c.flag("dry_run")
+func (s *Service) removeNode(c *rest.Call) (*rest.Response, error) {
+	node := c.Param("node")
+	dry, err := c.QueryBool("dry_run")
 	if err != nil {
 		return nil, err
 	}
 	if err := s.member(c, node); err != nil {
 		return nil, err
 	}
-	out := wire.NodeRemoved{Node: node, DryRun: dry, Warnings: s.strandedWithout(c.ctx, node)}
+	out := wire.NodeRemoved{Node: node, DryRun: dry, Warnings: s.strandedWithout(c.Ctx, node)}
 	if dry {
-		return &answer{body: out}, nil
+		return &rest.Response{Body: out}, nil
 	}
-	if err := s.deps.Cluster.RemoveNode(c.ctx, node); err != nil {
-		return nil, s.outcomeUnknown(c, err)
+	if err := s.deps.Cluster.RemoveNode(c.Ctx, node); err != nil {
+		return nil, s.node.OutcomeUnknown(c, err)
 	}
-	return &answer{body: out}, nil
+	return &rest.Response{Body: out}, nil
 }
 
 // strandedWithout warns of proxies that know no other node than one, or than those that have gone before.
-func (s *Server) strandedWithout(ctx context.Context, node string) *[]wire.FieldError {
-	report, err := s.deps.Cluster.Report(ctx)
+func (s *Service) strandedWithout(ctx context.Context, node string) *[]wire.FieldError {
+	report, err := s.node.Cluster.Report(ctx)
 	if err != nil {
-		s.log.Warn("cannot check for proxies that depend on the node being removed", "node", node, "error", err)
+		s.node.Log.Warn("cannot check for proxies that depend on the node being removed", "node", node, "error", err)
 		return nil
 	}
 	q := &fsmpb.StrandedQuery{}
@@ -159,7 +162,7 @@ func (s *Server) strandedWithout(ctx context.Context, node string) *[]wire.Field
 		}
 	}
 	stranded, example := uint32(0), &fsmpb.ProxyKey{}
-	answers, _ := s.gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Stranded{Stranded: q}})
+	answers, _ := s.node.Gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Stranded{Stranded: q}})
 	for _, a := range answers {
 		if n := a.GetStranded().GetProxies(); n > 0 {
 			stranded, example = stranded+n, a.GetStranded().GetFirst()[0]
@@ -176,38 +179,40 @@ func (s *Server) strandedWithout(ctx context.Context, node string) *[]wire.Field
 // maxDrain is the longest period over which a drain may be spread.
 const maxDrain = time.Hour
 
-func (s *Server) drainNode(c *call) (*answer, error) {
-	within, err := c.duration("within", maxDrain)
+func (s *Service) drainNode(c *rest.Call) (*rest.Response, error) {
+	within, err := c.QueryDuration("within", maxDrain)
 	if err != nil {
 		return nil, err
 	}
 	return s.setDraining(c, true, within)
 }
 
-func (s *Server) undrainNode(c *call) (*answer, error) { return s.setDraining(c, false, 0) }
-
-func (s *Server) setDraining(c *call, on bool, within time.Duration) (*answer, error) {
-	if err := s.member(c, c.param("node")); err != nil {
-		return nil, err
-	}
-	if err := s.deps.Cluster.DrainNode(c.ctx, c.param("node"), on, within); err != nil {
-		return nil, s.outcomeUnknown(c, err)
-	}
-	return &answer{body: wire.NodeDraining{Node: c.param("node"), Draining: on}}, nil
+func (s *Service) undrainNode(c *rest.Call) (*rest.Response, error) {
+	return s.setDraining(c, false, 0)
 }
 
-func (s *Server) demoteNode(c *call) (*answer, error) { return s.setVoting(c, false) }
-
-func (s *Server) undemoteNode(c *call) (*answer, error) { return s.setVoting(c, true) }
-
-func (s *Server) setVoting(c *call, willing bool) (*answer, error) {
-	if err := s.member(c, c.param("node")); err != nil {
+func (s *Service) setDraining(c *rest.Call, on bool, within time.Duration) (*rest.Response, error) {
+	if err := s.member(c, c.Param("node")); err != nil {
 		return nil, err
 	}
-	if err := s.deps.Cluster.SetVoting(c.ctx, c.param("node"), willing); err != nil {
-		return nil, s.outcomeUnknown(c, err)
+	if err := s.deps.Cluster.DrainNode(c.Ctx, c.Param("node"), on, within); err != nil {
+		return nil, s.node.OutcomeUnknown(c, err)
 	}
-	return &answer{body: wire.NodeVoting{Node: c.param("node"), Willing: willing}}, nil
+	return &rest.Response{Body: wire.NodeDraining{Node: c.Param("node"), Draining: on}}, nil
+}
+
+func (s *Service) demoteNode(c *rest.Call) (*rest.Response, error) { return s.setVoting(c, false) }
+
+func (s *Service) undemoteNode(c *rest.Call) (*rest.Response, error) { return s.setVoting(c, true) }
+
+func (s *Service) setVoting(c *rest.Call, willing bool) (*rest.Response, error) {
+	if err := s.member(c, c.Param("node")); err != nil {
+		return nil, err
+	}
+	if err := s.deps.Cluster.SetVoting(c.Ctx, c.Param("node"), willing); err != nil {
+		return nil, s.node.OutcomeUnknown(c, err)
+	}
+	return &rest.Response{Body: wire.NodeVoting{Node: c.Param("node"), Willing: willing}}, nil
 }
 
 func readOnlyJSON(r *fsmpb.ReadOnly) wire.ReadOnly {
@@ -219,7 +224,7 @@ func readOnlyJSON(r *fsmpb.ReadOnly) wire.ReadOnly {
 	}
 }
 
-func getReadOnly(_ *Server, _ *call, st *fsm.State) (any, error) {
+func getReadOnly(_ *rest.Call, st *fsm.State) (any, error) {
 	return readOnlyJSON(st.ReadOnly()), nil
 }
 
@@ -227,16 +232,16 @@ func getReadOnly(_ *Server, _ *call, st *fsm.State) (any, error) {
 // empty body does not end it.
 func decodeReadOnly(raw []byte, to *fsmpb.SetReadOnly) error {
 	var in wire.ReadOnlySet
-	d := decodeBody(raw, &in)
-	to.ReadOnly, to.Message = in.ReadOnly, d.Text("message", in.Message, maxMessageBytes)
+	d := rest.DecodeBody(raw, &in)
+	to.ReadOnly, to.Message = in.ReadOnly, d.Text("message", in.Message, rest.MaxMessageBytes)
 	if !d.Valid("read_only") && len(d.Errors) == 0 {
 		d.Fail(wire.CodeInvalid, "read_only", "must be set to true or false")
 	}
 	return d.Err()
 }
 
-func (s *Server) putReadOnly(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) putReadOnly(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
@@ -244,34 +249,34 @@ func (s *Server) putReadOnly(c *call) (*answer, error) {
 	if err := decodeReadOnly(raw, command); err != nil {
 		return nil, err
 	}
-	r, err := s.propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_SetReadOnly{SetReadOnly: command}})
+	r, err := s.node.Propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_SetReadOnly{SetReadOnly: command}})
 	if err != nil {
 		return nil, err
 	}
 	out := wire.ReadOnly{ReadOnly: command.ReadOnly, Index: r.GetIndex()}
 	// The mode may have been on before: the answer shows who turned it on first.
-	if now := s.deps.Cluster.State().ReadOnly(); command.ReadOnly && now.GetIndex() == r.GetIndex() {
+	if now := s.node.State().ReadOnly(); command.ReadOnly && now.GetIndex() == r.GetIndex() {
 		out = readOnlyJSON(now)
 	}
-	return &answer{body: out}, nil
+	return &rest.Response{Body: out}, nil
 }
 
-func (s *Server) finalizeCluster(c *call) (*answer, error) {
-	r, err := s.deps.Cluster.Finalize(c.ctx, c.principal.Shown())
+func (s *Service) finalizeCluster(c *rest.Call) (*rest.Response, error) {
+	r, err := s.deps.Cluster.Finalize(c.Ctx, c.Principal.Shown())
 	if err == nil {
 		err = fsm.ResultError(r)
 	}
 	if err != nil {
-		return nil, s.outcomeUnknown(c, err)
+		return nil, s.node.OutcomeUnknown(c, err)
 	}
-	c.index = r.GetIndex()
-	return &answer{body: wire.Finalized{FeatureLevel: s.deps.Cluster.State().FeatureLevel(), Index: r.GetIndex()}}, nil
+	c.Index = r.GetIndex()
+	return &rest.Response{Body: wire.Finalized{FeatureLevel: s.node.State().FeatureLevel(), Index: r.GetIndex()}}, nil
 }
 
-func (s *Server) rewindTime(c *call) (*answer, error) {
-	r, err := s.propose(c, nil, &fsmpb.Command{Op: &fsmpb.Command_RewindTime{RewindTime: &fsmpb.RewindTime{}}})
+func (s *Service) rewindTime(c *rest.Call) (*rest.Response, error) {
+	r, err := s.node.Propose(c, nil, &fsmpb.Command{Op: &fsmpb.Command_RewindTime{RewindTime: &fsmpb.RewindTime{}}})
 	if err != nil {
 		return nil, err
 	}
-	return &answer{body: wire.TimeRewound{Rewound: !r.GetUnchanged(), Index: r.GetIndex()}}, nil
+	return &rest.Response{Body: wire.TimeRewound{Rewound: !r.GetUnchanged(), Index: r.GetIndex()}}, nil
 }

@@ -1,10 +1,12 @@
-package api
+package agents
 
 import (
 	"context"
 	"encoding/json"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -13,114 +15,114 @@ import (
 	"github.com/org/envoy-control-plane/internal/agent/upgrade"
 )
 
-func listAgents(s *Server, c *call, st *fsm.State) (any, error) {
-	t, err := tenantOf(c, st)
+func (s *Service) listAgents(c *rest.Call, st *fsm.State) (any, error) {
+	t, err := rest.TenantOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	p, err := c.page("agents")
+	p, err := c.Page("agents")
 	if err != nil {
 		return nil, err
 	}
-	fleet := c.query.Get("fleet")
-	rows, next := take(p, st.Access().Agents(t.GetName(), p.after), (*fsmpb.Agent).GetId, func(row *fsmpb.Agent) bool {
-		return c.has(row.GetFleet()) && (fleet == "" || row.GetFleet() == fleet)
+	fleet := c.Query.Get("fleet")
+	rows, next := rest.TakePage(p, st.Access().Agents(t.GetName(), p.After), (*fsmpb.Agent).GetId, func(row *fsmpb.Agent) bool {
+		return c.HasRole(row.GetFleet()) && (fleet == "" || row.GetFleet() == fleet)
 	})
 	q := &fsmpb.AgentsQuery{Tenant: t.GetName(), Brief: true}
 	for _, row := range rows {
 		q.Proxies = append(q.Proxies, row.GetId())
 	}
-	reports := s.agentReports(c.ctx, q)
-	p.missing = missing(nil, reports.Missing...)
-	return encode(p, rows, next, (*fsmpb.Agent).GetId, func(row *fsmpb.Agent) (*wire.Agent, error) {
-		return c.agentJSON(st, row, reports), nil
+	reports := s.Reports(c.Ctx, q)
+	p.Missing = rest.MissingNodes(nil, reports.Missing...)
+	return rest.EncodePage(p, rows, next, (*fsmpb.Agent).GetId, func(row *fsmpb.Agent) (*wire.Agent, error) {
+		return AgentJSON(c, st, row, reports), nil
 	})
 }
 
-func getAgent(s *Server, c *call, st *fsm.State) (any, error) {
-	row, err := agentOf(c, st)
+func (s *Service) getAgent(c *rest.Call, st *fsm.State) (any, error) {
+	row, err := Lookup(c, st)
 	if err != nil {
 		return nil, err
 	}
-	reports := s.agentReports(c.ctx, &fsmpb.AgentsQuery{Tenant: row.GetTenant(), Proxies: []string{row.GetId()}})
-	return c.agentJSON(st, row, reports), nil
+	reports := s.Reports(c.Ctx, &fsmpb.AgentsQuery{Tenant: row.GetTenant(), Proxies: []string{row.GetId()}})
+	return AgentJSON(c, st, row, reports), nil
 }
 
-// agentOf returns the agent in the path, if the caller has any role in its fleet.
-func agentOf(c *call, st *fsm.State) (*fsmpb.Agent, error) {
-	t, err := tenantOf(c, st)
+// Lookup returns the agent in the path, if the caller has any role in its fleet.
+func Lookup(c *rest.Call, st *fsm.State) (*fsmpb.Agent, error) {
+	t, err := rest.TenantOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	row, ok := st.Access().Agent(t.GetName(), c.param("proxy"))
-	if !ok || !c.principal.Has(viewer, t.GetName(), row.GetFleet()) {
-		return nil, refuse(wire.CodeAgentNotFound, "tenant %q has no agent %q", t.GetName(), c.param("proxy"))
+	row, ok := st.Access().Agent(t.GetName(), c.Param("proxy"))
+	if !ok || !c.Principal.Has(rest.Viewer, t.GetName(), row.GetFleet()) {
+		return nil, problem.New(wire.CodeAgentNotFound, "tenant %q has no agent %q", t.GetName(), c.Param("proxy"))
 	}
 	return row, nil
 }
 
 // writableAgent returns a confirmed state and the agent in the path, if the caller may change its fleet.
-func (s *Server) writableAgent(c *call) (*fsm.State, *fsmpb.Agent, error) {
-	st, err := s.confirmed(c.ctx)
+func (s *Service) writableAgent(c *rest.Call) (*fsm.State, *fsmpb.Agent, error) {
+	st, err := s.node.ConfirmedState(c.Ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	row, err := agentOf(c, st)
+	row, err := Lookup(c, st)
 	if err != nil {
 		return nil, nil, err
 	}
-	if !c.has(row.GetFleet()) {
-		return nil, nil, c.forbid(" for fleet " + row.GetFleet())
+	if !c.HasRole(row.GetFleet()) {
+		return nil, nil, c.Forbid(" for fleet " + row.GetFleet())
 	}
 	return st, row, nil
 }
 
-func (s *Server) removeAgent(c *call) (*answer, error) {
-	command := &fsmpb.RemoveAgent{Tenant: c.param("tenant"), Id: c.param("proxy"), Message: c.query.Get("message")}
-	if len(command.Message) > maxMessageBytes {
-		return nil, refuseParameter("message", "must be at most %d bytes long", maxMessageBytes)
+func (s *Service) removeAgent(c *rest.Call) (*rest.Response, error) {
+	command := &fsmpb.RemoveAgent{Tenant: c.Param("tenant"), Id: c.Param("proxy"), Message: c.Query.Get("message")}
+	if len(command.Message) > rest.MaxMessageBytes {
+		return nil, problem.InvalidParameter("message", "must be at most %d bytes long", rest.MaxMessageBytes)
 	}
-	if !c.has("") {
+	if !c.HasRole("") {
 		_, row, err := s.writableAgent(c)
 		if err != nil {
 			return nil, err
 		}
 		command.Enrolment = row.GetEnrolment() // the ID may pass to another fleet before Apply
 	}
-	return s.delete(c, &fsmpb.Command{Op: &fsmpb.Command_RemoveAgent{RemoveAgent: command}})
+	return s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_RemoveAgent{RemoveAgent: command}})
 }
 
-// agentReports asks all nodes about the agents that a query names. An agent whose node does not
+// Reports asks all nodes about the agents that a query names. An agent whose node does not
 // respond has no report until it contacts another node.
-func (s *Server) agentReports(ctx context.Context, q *fsmpb.AgentsQuery) agentstatus.Reports {
+func (s *Service) Reports(ctx context.Context, q *fsmpb.AgentsQuery) agentstatus.Reports {
 	if len(q.Proxies) == 0 {
 		return agentstatus.Reports{}
 	}
-	return agentstatus.Merge(s.gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Agents{Agents: q}}))
+	return agentstatus.Merge(s.node.Gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Agents{Agents: q}}))
 }
 
-// agentsQuery returns a brief query for the agents of some of a tenant's proxies.
-func agentsQuery(st *fsm.State, tenant string, rows ...*fsmpb.Proxy) *fsmpb.AgentsQuery {
+// BriefQuery returns a brief query for the agents of some of a tenant's proxies.
+func BriefQuery(st *fsm.State, tenant string, rows ...*fsmpb.Proxy) *fsmpb.AgentsQuery {
 	q := &fsmpb.AgentsQuery{Tenant: tenant, Brief: true}
 	for _, row := range rows {
-		if agentFor(st, row) != nil {
+		if ForProxy(st, row) != nil {
 			q.Proxies = append(q.Proxies, row.GetId())
 		}
 	}
 	return q
 }
 
-// agentFor returns a proxy's agent, or nil. A proxy of another fleet can claim the same ID, and that
+// ForProxy returns a proxy's agent, or nil. A proxy of another fleet can claim the same ID, and that
 // fleet's viewers must not see the agent.
-func agentFor(st *fsm.State, row *fsmpb.Proxy) *fsmpb.Agent {
+func ForProxy(st *fsm.State, row *fsmpb.Proxy) *fsmpb.Agent {
 	if agent, ok := st.Access().Agent(row.GetTenant(), row.GetId()); ok && agent.GetFleet() == row.GetFleet() {
 		return agent
 	}
 	return nil
 }
 
-// agentJSON returns nil for a nil row.
-func (c *call) agentJSON(st *fsm.State, row *fsmpb.Agent, reports agentstatus.Reports) *wire.Agent {
+// AgentJSON converts an agent and its latest report for a response. It returns nil for a nil row.
+func AgentJSON(c *rest.Call, st *fsm.State, row *fsmpb.Agent, reports agentstatus.Reports) *wire.Agent {
 	if row == nil {
 		return nil
 	}
@@ -129,14 +131,14 @@ func (c *call) agentJSON(st *fsm.State, row *fsmpb.Agent, reports agentstatus.Re
 	out := &wire.Agent{
 		ID: row.GetId(), Tenant: row.GetTenant(), Fleet: row.GetFleet(), State: reports.State(st, row, time.Now()),
 		Connected: len(proxy.GetStreams()) > 0 && proxy.GetFleet() == row.GetFleet(),
-		Ephemeral: row.GetEphemeral(), JoinToken: row.GetJoinToken(), JoinedAt: instantJSON(row.GetAt()),
-		LastCrash: crashJSON(row.GetCrash()), LastContact: instantJSON(r.GetAt()), Node: r.Node, Peer: r.GetPeer(),
-		Version: r.GetAgentVersion(), EnvoyVersion: r.GetEnvoyVersion(), CertificateExpiry: instantJSON(r.GetCertificateNotAfter()),
+		Ephemeral: row.GetEphemeral(), JoinToken: row.GetJoinToken(), JoinedAt: rest.Time(row.GetAt()),
+		LastCrash: crashJSON(row.GetCrash()), LastContact: rest.Time(r.GetAt()), Node: r.Node, Peer: r.GetPeer(),
+		Version: r.GetAgentVersion(), EnvoyVersion: r.GetEnvoyVersion(), CertificateExpiry: rest.Time(r.GetCertificateNotAfter()),
 		InstalledEnvoyVersion: upgrade.Installed(r),
 	}
 	out.Health, out.ReportPending = reports.Health(row, time.Now()), reports.Pending(row, time.Now())
 	if d := row.GetDrain(); d != nil {
-		out.Drain = &wire.AgentDrain{At: instantJSON(d.At), By: d.By, Message: d.Message}
+		out.Drain = &wire.AgentDrain{At: rest.Time(d.At), By: d.By, Message: d.Message}
 	}
 	var facts agentapi.Facts
 	if json.Unmarshal(r.GetFacts(), &facts) != nil {
@@ -148,7 +150,7 @@ func (c *call) agentJSON(st *fsm.State, row *fsmpb.Agent, reports agentstatus.Re
 			At: beforeReport(r.AgentReport, exit.AgeSeconds), ExitCode: exit.Code, Signal: exit.Signal,
 			OOMKilled: exit.OOMKilled, Hang: exit.Hang, EnvoyVersion: exit.EnvoyVersion,
 		}
-		if c.principal.Has(operator, row.GetTenant(), row.GetFleet()) { // logs can contain request data
+		if c.Principal.Has(rest.Operator, row.GetTenant(), row.GetFleet()) { // logs can contain request data
 			out.LastCrash.Log = exit.Log
 		}
 	}
@@ -160,7 +162,7 @@ func crashJSON(crash *fsmpb.Crash) *wire.Crash {
 		return nil
 	}
 	out := &wire.Crash{
-		At: instantJSON(crash.At), Signal: crash.Signal, OOMKilled: crash.OomKilled, Hang: crash.Hang, EnvoyVersion: crash.EnvoyVersion,
+		At: rest.Time(crash.At), Signal: crash.Signal, OOMKilled: crash.OomKilled, Hang: crash.Hang, EnvoyVersion: crash.EnvoyVersion,
 	}
 	if crash.ExitCode != nil {
 		out.ExitCode = new(int(*crash.ExitCode))

@@ -1,51 +1,53 @@
-package api
+package agents
 
 import (
 	"context"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-func (s *Server) drainAgent(c *call) (*answer, error) {
-	force, err := c.flag("force")
+func (s *Service) drainAgent(c *rest.Call) (*rest.Response, error) {
+	force, err := c.QueryBool("force")
 	if err != nil {
 		return nil, err
 	}
-	return s.setDrain(c, &fsmpb.DrainAgent{Message: c.query.Get("message"), Force: force})
+	return s.setDrain(c, &fsmpb.DrainAgent{Message: c.Query.Get("message"), Force: force})
 }
 
-func (s *Server) undrainAgent(c *call) (*answer, error) {
+func (s *Service) undrainAgent(c *rest.Call) (*rest.Response, error) {
 	return s.setDrain(c, &fsmpb.DrainAgent{Undo: true})
 }
 
 // setDrain completes and proposes a command for the agent in the path.
-func (s *Server) setDrain(c *call, command *fsmpb.DrainAgent) (*answer, error) {
+func (s *Service) setDrain(c *rest.Call, command *fsmpb.DrainAgent) (*rest.Response, error) {
 	st, row, err := s.writableAgent(c)
 	if err != nil {
 		return nil, err
 	}
 	command.Tenant, command.Id, command.Enrolment = row.GetTenant(), row.GetId(), row.GetEnrolment()
-	reports := s.agentReports(c.ctx, &fsmpb.AgentsQuery{Tenant: row.GetTenant(), Proxies: []string{row.GetId()}})
+	reports := s.Reports(c.Ctx, &fsmpb.AgentsQuery{Tenant: row.GetTenant(), Proxies: []string{row.GetId()}})
 	if !command.Undo && !command.Force {
-		if facts := c.agentJSON(st, row, reports).Facts; facts != nil && facts.Health == nil {
-			return nil, refuse(wire.CodeMachinesNotReady, "the agent of %q is too old to drain its machine, so nothing was changed; "+
+		if facts := AgentJSON(c, st, row, reports).Facts; facts != nil && facts.Health == nil {
+			return nil, problem.New(wire.CodeMachinesNotReady, "the agent of %q is too old to drain its machine, so nothing was changed; "+
 				"upgrade the ecp-agent package there, which does not interrupt Envoy", row.GetId())
 		}
-		command.NotServing = s.notServing(c.ctx, st, row)
+		command.NotServing = s.notServing(c.Ctx, st, row)
 	}
-	r, err := s.propose(c, nil, &fsmpb.Command{Op: &fsmpb.Command_DrainAgent{DrainAgent: command}})
+	r, err := s.node.Propose(c, nil, &fsmpb.Command{Op: &fsmpb.Command_DrainAgent{DrainAgent: command}})
 	if err != nil {
 		return nil, err
 	}
-	return &answer{body: c.agentJSON(st, r.GetAgent(), reports)}, nil
+	return &rest.Response{Body: AgentJSON(c, st, r.GetAgent(), reports)}, nil
 }
 
 // notServing returns the machines in an agent's fleet that report that they do not serve. An offline
 // agent reports nothing, and its Envoy may well be serving, unless it was stopped cleanly.
-func (s *Server) notServing(ctx context.Context, st *fsm.State, of *fsmpb.Agent) (ids []string) {
+func (s *Service) notServing(ctx context.Context, st *fsm.State, of *fsmpb.Agent) (ids []string) {
 	q := &fsmpb.AgentsQuery{Tenant: of.GetTenant(), Brief: true}
 	var rows []*fsmpb.Agent
 	for row := range st.Access().Agents(of.GetTenant(), "") {
@@ -53,7 +55,7 @@ func (s *Server) notServing(ctx context.Context, st *fsm.State, of *fsmpb.Agent)
 			rows, q.Proxies = append(rows, row), append(q.Proxies, row.GetId())
 		}
 	}
-	reports, now := s.agentReports(ctx, q), time.Now()
+	reports, now := s.Reports(ctx, q), time.Now()
 	for _, row := range rows {
 		state, health := reports.State(st, row, now), reports.Health(row, now)
 		serving := state == wire.AgentOnline && (health == "" || health == wire.AgentServing)

@@ -1,4 +1,4 @@
-package api
+package agents
 
 import (
 	"cmp"
@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -20,32 +22,23 @@ import (
 // A request with more gets invalid_argument.
 const maxTokenAddresses = 16
 
-// Enrolment has the public part of a join token: how a machine finds and authenticates the nodes.
-type Enrolment struct {
-	// Addresses are the default xDS addresses, host:port.
-	Addresses   []string
-	TrustDomain string
-	// Pin is the SHA-256 hash of the node CA's public key.
-	Pin []byte
-}
-
 // listJoinTokens serves the lists of both a fleet and a tenant.
-func listJoinTokens(_ *Server, c *call, st *fsm.State) (any, error) {
-	t, err := tenantOf(c, st)
+func listJoinTokens(c *rest.Call, st *fsm.State) (any, error) {
+	t, err := rest.TenantOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	fleet := c.param("fleet")
+	fleet := c.Param("fleet")
 	if _, ok := st.Fleet(t.GetName(), fleet); fleet != "" && !ok {
-		return nil, errNoFleet(t.GetName(), fleet)
+		return nil, rest.FleetNotFound(t.GetName(), fleet)
 	}
-	p, err := c.page("join tokens")
+	p, err := c.Page("join tokens")
 	if err != nil {
 		return nil, err
 	}
 	key := func(k *fsmpb.JoinToken) string { return k.GetFleet() + " " + k.GetName() }
-	visible := func(k *fsmpb.JoinToken) bool { return c.has(k.GetFleet()) }
-	return paged(p, sortedAfter(p.after, st.Access().JoinTokens(t.GetName(), fleet), key), key, visible, joinTokenJSON), nil
+	visible := func(k *fsmpb.JoinToken) bool { return c.HasRole(k.GetFleet()) }
+	return rest.Paginate(p, rest.SortedAfter(p.After, st.Access().JoinTokens(t.GetName(), fleet), key), key, visible, joinTokenJSON), nil
 }
 
 func joinTokenJSON(k *fsmpb.JoinToken) wire.JoinToken {
@@ -56,71 +49,68 @@ func joinTokenJSON(k *fsmpb.JoinToken) wire.JoinToken {
 		state = wire.JoinTokenExpired
 	}
 	return wire.JoinToken{
-		Name: k.GetName(), Tenant: k.GetTenant(), Fleet: k.GetFleet(), State: state, Expires: instantJSON(k.GetExpiresAt()),
+		Name: k.GetName(), Tenant: k.GetTenant(), Fleet: k.GetFleet(), State: state, Expires: rest.Time(k.GetExpiresAt()),
 		Uses: k.GetUses(), Used: k.GetUsed(), Proxy: k.GetProxy(), Ephemeral: k.GetEphemeral(), XDS: k.GetXds(),
-		Index: k.GetIndex(), At: instantJSON(k.GetAt()), By: k.GetBy(),
+		Index: k.GetIndex(), At: rest.Time(k.GetAt()), By: k.GetBy(),
 	}
 }
 
 // putJoinToken ignores an Idempotency-Key. The secret is never stored, so a retry cannot return the
 // first token; it replaces that token instead.
-func (s *Server) putJoinToken(c *call) (*answer, error) {
+func (s *Service) putJoinToken(c *rest.Call) (*rest.Response, error) {
 	command, err := decodeJoinToken(c)
 	if err != nil {
 		return nil, err
 	}
-	if s.deps.Enrolment == nil {
-		return nil, refuse(wire.CodeEnrolmentDisabled, "enrolment is disabled on node %s, so no token was created: "+
+	if s.deps.NewToken == nil {
+		return nil, problem.New(wire.CodeEnrolmentDisabled, "enrolment is disabled on node %s, so no token was created: "+
 			"start every node with --pki-dir, a directory that holds the proxy CA (proxies.crt and proxies.key) and the "+
-			"node CA's certificate (nodes.crt), and with --xds-tls accept or only", s.deps.Cluster.NodeID())
+			"node CA's certificate (nodes.crt), and with --xds-tls accept or only", s.node.Cluster.NodeID())
 	}
-	cluster, err := s.deps.Enrolment()
+	token, err := s.deps.NewToken()
 	if err != nil {
-		return nil, refuse(wire.CodeEnrolmentDisabled, "node %s cannot create join tokens: %s",
-			s.deps.Cluster.NodeID(), detailFor(c.principal, err.Error()))
+		return nil, problem.New(wire.CodeEnrolmentDisabled, "node %s cannot create join tokens: %s",
+			s.node.Cluster.NodeID(), rest.Redact(c.Principal, err.Error()))
 	}
-	token := agentapi.Token{
-		Addresses: cluster.Addresses, TrustDomain: cluster.TrustDomain, Pin: cluster.Pin,
-		Secret: make([]byte, agentapi.SecretBytes),
-	}
+	token.Secret = make([]byte, agentapi.SecretBytes)
 	if len(command.Xds) > 0 {
 		token.Addresses = command.Xds
 	}
 	_, _ = rand.Read(token.Secret) // never fails
 	hash := sha256.Sum256(token.Secret)
 	command.Hash = hash[:]
-	r, err := s.send(c, &fsmpb.Command{Op: &fsmpb.Command_PutJoinToken{PutJoinToken: command}})
+	r, err := s.node.Send(c, &fsmpb.Command{Op: &fsmpb.Command_PutJoinToken{PutJoinToken: command}})
 	if err != nil {
 		return nil, err
 	}
-	return &answer{status: statusOf(r), body: wire.JoinTokenCreated{
-		Name: command.Name, Fleet: command.Fleet, Token: token.Encode(), Expires: instantJSON(r.GetExpiresAt()),
+	return &rest.Response{Status: rest.WriteStatus(r), Body: wire.JoinTokenCreated{
+		Name: command.Name, Fleet: command.Fleet, Token: token.Encode(), Expires: rest.Time(r.GetExpiresAt()),
 		Uses: command.Uses, XDS: token.Addresses, Replaced: !r.GetCreated(), FleetCreated: len(r.GetParts()) > 0,
 		Index: r.GetIndex(),
 	}}, nil
 }
 
 // decodeJoinToken returns the request's command, without the hash.
-func decodeJoinToken(c *call) (*fsmpb.PutJoinToken, error) {
-	if !tokenNames.MatchString(c.param("token")) {
-		return nil, refuse(wire.CodeInvalidName, "a token name must consist of 1 to 63 letters, digits, '-', '.' or '_'")
+func decodeJoinToken(c *rest.Call) (*fsmpb.PutJoinToken, error) {
+	if !rest.TokenNamePattern.MatchString(c.Param("token")) {
+		return nil, problem.New(wire.CodeInvalidName, "a token name must consist of 1 to 63 letters, digits, '-', '.' or '_'")
 	}
-	create, err := c.flag("create")
+	create, err := c.QueryBool("create")
 	if err != nil {
 		return nil, err
 	}
-	raw, err := c.body()
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
 	var in wire.JoinTokenPut
-	d := decodeBody(raw, &in)
+	d := rest.DecodeBody(raw, &in)
 	command := &fsmpb.PutJoinToken{
-		Tenant: c.param("tenant"), Fleet: c.param("fleet"), Name: c.param("token"), CreateFleet: create,
+		Tenant: c.Param("tenant"), Fleet: c.Param("fleet"), Name: c.Param("token"), CreateFleet: create,
 		TtlMs: time.Hour.Milliseconds(), Uses: cmp.Or(in.Uses, 1), Proxy: in.Proxy, Ephemeral: in.Ephemeral, Xds: in.XDS,
 	}
-	d.parse("ttl", in.TTL, `a positive duration of at most ten years, such as "30m" or "24h"`, func(text string) bool {
-		return millis(&command.TtlMs)(text) && command.TtlMs > 0 && command.TtlMs <= fsm.MaxJoinTokenTTL.Milliseconds()
+	d.Parse("ttl", in.TTL, `a positive duration of at most ten years, such as "30m" or "24h"`, func(text string) bool {
+		return decode.Millis(&command.TtlMs)(text) && command.TtlMs > 0 && command.TtlMs <= fsm.MaxJoinTokenTTL.Milliseconds()
 	})
 	if d.Valid("uses") && in.Uses == 0 {
 		d.Fail(wire.CodeInvalid, "uses", "must be at least 1")
@@ -153,8 +143,8 @@ func isDialable(address string) bool {
 	return dialableName.MatchString(host)
 }
 
-func (s *Server) revokeJoinToken(c *call) (*answer, error) {
-	return s.delete(c, &fsmpb.Command{Op: &fsmpb.Command_RevokeJoinToken{RevokeJoinToken: &fsmpb.RevokeJoinToken{
-		Tenant: c.param("tenant"), Fleet: c.param("fleet"), Name: c.param("token"),
+func (s *Service) revokeJoinToken(c *rest.Call) (*rest.Response, error) {
+	return s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_RevokeJoinToken{RevokeJoinToken: &fsmpb.RevokeJoinToken{
+		Tenant: c.Param("tenant"), Fleet: c.Param("fleet"), Name: c.Param("token"),
 	}}})
 }

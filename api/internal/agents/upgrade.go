@@ -1,4 +1,4 @@
-package api
+package agents
 
 import (
 	"cmp"
@@ -12,6 +12,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -23,14 +26,14 @@ const maxUpgradeBake = time.Hour
 
 var envoyVersions = regexp.MustCompile(`^\d{1,4}\.\d{1,4}[!-.0-~]{0,32}$`)
 
-func getUpgrade(s *Server, c *call, st *fsm.State) (any, error) {
-	f, err := fleetOf(c, st)
+func (s *Service) getUpgrade(c *rest.Call, st *fsm.State) (any, error) {
+	f, err := rest.FleetOf(c, st)
 	if err != nil {
 		return nil, err
 	}
 	u, ok := st.Upgrade(f.Tenant, f.Name)
 	if !ok {
-		p := refuse(wire.CodeNoUpgrade, "fleet %q has no upgrades yet", f.Name)
+		p := problem.New(wire.CodeNoUpgrade, "fleet %q has no upgrades yet", f.Name)
 		p.Status = http.StatusNotFound
 		return nil, p
 	}
@@ -40,15 +43,15 @@ func getUpgrade(s *Server, c *call, st *fsm.State) (any, error) {
 	return upgradeJSON(view, u), nil
 }
 
-func (s *Server) upgradeView(c *call, st *fsm.State, ids []string) upgrade.View {
-	reports := s.agentReports(c.ctx, &fsmpb.AgentsQuery{Tenant: c.param("tenant"), Proxies: ids, Brief: true})
+func (s *Service) upgradeView(c *rest.Call, st *fsm.State, ids []string) upgrade.View {
+	reports := s.Reports(c.Ctx, &fsmpb.AgentsQuery{Tenant: c.Param("tenant"), Proxies: ids, Brief: true})
 	return upgrade.View{State: st, Reports: reports, Now: time.Now()}
 }
 
 func upgradeJSON(view upgrade.View, u *fsmpb.Upgrade) *wire.Upgrade {
 	out := &wire.Upgrade{
-		ID: u.Id, State: strings.ToLower(u.State.String()), Reason: u.Reason, Wave: u.Wave, Bake: millisJSON(u.BakeMs),
-		By: u.By, Started: instantJSON(u.StartedAt), Ended: instantJSON(u.EndedAt),
+		ID: u.Id, State: strings.ToLower(u.State.String()), Reason: u.Reason, Wave: u.Wave, Bake: rest.FormatMillis(u.BakeMs),
+		By: u.By, Started: rest.Time(u.StartedAt), Ended: rest.Time(u.EndedAt),
 	}
 	targets, waiting := map[string]bool{}, ""
 	for _, m := range u.Machines {
@@ -89,13 +92,13 @@ func upgradeBlocker(st *fsm.State, u *fsmpb.Upgrade) string {
 	return ""
 }
 
-func (s *Server) startUpgrade(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) startUpgrade(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
 	var in wire.UpgradeStart
-	d := decodeBody(raw, &in)
+	d := rest.DecodeBody(raw, &in)
 	command := decodeWaves(d, in.Batch, in.Bake)
 	command.Version, command.Partial = strings.TrimPrefix(in.To, "v"), in.Partial
 	if (d.Valid("to") || !d.Present("to")) && !envoyVersions.MatchString(command.Version) {
@@ -107,13 +110,13 @@ func (s *Server) startUpgrade(c *call) (*answer, error) {
 	return s.startAttempt(c, raw, command)
 }
 
-func (s *Server) revertUpgrade(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) revertUpgrade(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
 	var in wire.UpgradeRevert
-	d := decodeBody(raw, &in)
+	d := rest.DecodeBody(raw, &in)
 	command := decodeWaves(d, in.Batch, in.Bake)
 	command.Revert = true
 	if err := d.Err(); err != nil {
@@ -122,9 +125,9 @@ func (s *Server) revertUpgrade(c *call) (*answer, error) {
 	return s.startAttempt(c, raw, command)
 }
 
-func decodeWaves(d decoder, batch, bake string) *fsmpb.StartUpgrade {
+func decodeWaves(d *decode.Decoder, batch, bake string) *fsmpb.StartUpgrade {
 	command := &fsmpb.StartUpgrade{BatchPercent: upgrade.DefaultBatchPercent, BakeMs: upgrade.DefaultBake.Milliseconds()}
-	d.parse("batch", batch, `a number of machines such as "5", or a share from "1%" to "100%"`, func(text string) bool {
+	d.Parse("batch", batch, `a number of machines such as "5", or a share from "1%" to "100%"`, func(text string) bool {
 		number, percent := strings.CutSuffix(text, "%")
 		n, err := strconv.ParseUint(number, 10, 32)
 		if percent {
@@ -134,19 +137,19 @@ func decodeWaves(d decoder, batch, bake string) *fsmpb.StartUpgrade {
 		}
 		return err == nil && n > 0 && command.BatchPercent <= 100
 	})
-	d.parse("bake", bake, `a duration of at most an hour, such as "30s"`, func(text string) bool {
-		return millis(&command.BakeMs)(text) && command.BakeMs >= 0 && command.BakeMs <= maxUpgradeBake.Milliseconds()
+	d.Parse("bake", bake, `a duration of at most an hour, such as "30s"`, func(text string) bool {
+		return decode.Millis(&command.BakeMs)(text) && command.BakeMs >= 0 && command.BakeMs <= maxUpgradeBake.Milliseconds()
 	})
 	return command
 }
 
 // startAttempt adds the agents' readiness to a command, and proposes it.
-func (s *Server) startAttempt(c *call, raw []byte, command *fsmpb.StartUpgrade) (*answer, error) {
-	st, err := s.confirmed(c.ctx)
+func (s *Service) startAttempt(c *rest.Call, raw []byte, command *fsmpb.StartUpgrade) (*rest.Response, error) {
+	st, err := s.node.ConfirmedState(c.Ctx)
 	if err != nil {
 		return nil, err
 	}
-	command.Tenant, command.Fleet, command.Order = c.param("tenant"), c.param("fleet"), strings.ToLower(rand.Text()[:12])
+	command.Tenant, command.Fleet, command.Order = c.Param("tenant"), c.Param("fleet"), strings.ToLower(rand.Text()[:12])
 	var agents []*fsmpb.Agent
 	var ids []string
 	for agent := range st.Access().Agents(command.Tenant, "") {
@@ -163,23 +166,23 @@ func (s *Server) startAttempt(c *call, raw []byte, command *fsmpb.StartUpgrade) 
 	return s.changeUpgrade(c, raw, &fsmpb.Command{Op: &fsmpb.Command_StartUpgrade{StartUpgrade: command}})
 }
 
-func (s *Server) cancelUpgrade(c *call) (*answer, error) {
+func (s *Service) cancelUpgrade(c *rest.Call) (*rest.Response, error) {
 	return s.changeUpgrade(c, nil, &fsmpb.Command{Op: &fsmpb.Command_CancelUpgrade{
-		CancelUpgrade: &fsmpb.CancelUpgrade{Tenant: c.param("tenant"), Fleet: c.param("fleet")},
+		CancelUpgrade: &fsmpb.CancelUpgrade{Tenant: c.Param("tenant"), Fleet: c.Param("fleet")},
 	}})
 }
 
 // changeUpgrade responds with the upgrade's current state, also to a retry. Storing the first response
 // would cost as much memory as the upgrade itself.
-func (s *Server) changeUpgrade(c *call, raw []byte, command *fsmpb.Command) (*answer, error) {
-	r, err := s.propose(c, raw, command)
+func (s *Service) changeUpgrade(c *rest.Call, raw []byte, command *fsmpb.Command) (*rest.Response, error) {
+	r, err := s.node.Propose(c, raw, command)
 	if err != nil {
 		return nil, err
 	}
-	st, err := s.deps.Cluster.WaitApplied(c.ctx, r.GetIndex())
+	st, err := s.node.Cluster.WaitApplied(c.Ctx, r.GetIndex())
 	if err != nil {
-		return nil, refuse(wire.CodeOutcomeUnknown, "the request was applied, but this node cannot show the upgrade yet")
+		return nil, problem.New(wire.CodeOutcomeUnknown, "the request was applied, but this node cannot show the upgrade yet")
 	}
-	body, err := getUpgrade(s, c, st)
-	return answerOf(body), err
+	body, err := s.getUpgrade(c, st)
+	return rest.NewResponse(body), err
 }

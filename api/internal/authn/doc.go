@@ -5,5 +5,5 @@
 // bindings are always checked against the current state. It also signs the session tokens of single
 // sign-on, which are of the first kind.
 //
-// Deciding what a principal may do is left to package api.
+// Deciding what a principal may do is left to package rest.
 package authn

@@ -1,4 +1,4 @@
-package api
+package certificates
 
 import (
 	"cmp"
@@ -20,7 +20,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/review"
+	"github.com/org/envoy-control-plane/api/internal/secrets"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -36,19 +39,19 @@ const (
 	maxProfileBytes     = 64
 	// standInLife is the lifetime of the placeholder certificate that listeners start with.
 	standInLife = 90 * 24 * time.Hour
-	// standInPrefix begins its common name.
-	standInPrefix = explain.PlaceholderPrefix
 )
 
-func certificateJSON(st *fsm.State, x *fsmpb.ManagedCertificate) wire.ManagedCertificate {
+// CertificateJSON converts a managed certificate for a response, with its current status.
+func CertificateJSON(st *fsm.State, x *fsmpb.ManagedCertificate) wire.ManagedCertificate {
 	return wire.ManagedCertificate{
 		Name: x.GetName(), Tenant: x.GetTenant(), Names: x.GetSpec().GetNames(), Issuer: x.GetSpec().GetIssuer(), Profile: x.GetSpec().GetProfile(),
-		Fleets: st.CertificateFleets(x.GetTenant(), x.GetName()), Index: x.GetIndex(), At: instantJSON(x.GetAt()), By: x.GetBy(), Status: CertificateStatus(st, x, time.Now()),
+		Fleets: st.CertificateFleets(x.GetTenant(), x.GetName()), Index: x.GetIndex(), At: rest.Time(x.GetAt()), By: x.GetBy(), Status: Status(st, x, time.Now()),
 	}
 }
 
-// CertificateStatus tells how far the leader is. The secret decides whether there is a certificate, whoever has stored it.
-func CertificateStatus(st *fsm.State, x *fsmpb.ManagedCertificate, now time.Time) wire.CertificateStatus {
+// Status returns the progress of a managed certificate. Its secret decides whether it is valid,
+// regardless of who stored that.
+func Status(st *fsm.State, x *fsmpb.ManagedCertificate, now time.Time) wire.CertificateStatus {
 	progress := x.GetProgress()
 	out := wire.CertificateStatus{State: wire.CertificateOrdering, Detail: progress.GetDetail()}
 	if out.Detail != "" && progress.GetFailures() > 0 {
@@ -62,123 +65,123 @@ func CertificateStatus(st *fsm.State, x *fsmpb.ManagedCertificate, now time.Time
 	if leaf.GetSubject() == leaf.GetIssuer() {
 		return out
 	}
-	out.Expires = nanosJSON(leaf.GetNotAfter())
+	out.Expires = rest.OptionalTime(leaf.GetNotAfter())
 	names := x509.Certificate{DNSNames: leaf.GetDnsNames()}
 	lacks := func(name string) bool {
 		return !slices.Contains(names.DNSNames, name) && names.VerifyHostname(name) != nil
 	}
 	if leaf.GetNotBefore() <= now.UnixNano() && now.UnixNano() < leaf.GetNotAfter() && !slices.ContainsFunc(x.GetSpec().GetNames(), lacks) {
 		if out.State != wire.CertificateFailing { // a renewal that fails is told while the old certificate holds
-			out.State, out.Renews = wire.CertificateValid, nanosJSON(progress.GetNext())
+			out.State, out.Renews = wire.CertificateValid, rest.OptionalTime(progress.GetNext())
 		}
 	}
 	return out
 }
 
-// mayUseCertificate reports whether one of the caller's fleets may use a certificate.
-func (c *call) mayUseCertificate(st *fsm.State, x *fsmpb.ManagedCertificate) bool {
-	return c.mayUse(&fsmpb.Secret{Fleets: st.CertificateFleets(x.GetTenant(), x.GetName())})
+// MayUse reports whether one of the caller's fleets may use a certificate.
+func MayUse(c *rest.Call, st *fsm.State, x *fsmpb.ManagedCertificate) bool {
+	return secrets.MayUse(c, &fsmpb.Secret{Fleets: st.CertificateFleets(x.GetTenant(), x.GetName())})
 }
 
-func listCertificates(_ *Server, c *call, st *fsm.State) (any, error) {
-	if _, err := tenantOf(c, st); err != nil {
+func listCertificates(c *rest.Call, st *fsm.State) (any, error) {
+	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, err
 	}
-	p, err := c.page("certificates")
+	p, err := c.Page("certificates")
 	if err != nil {
 		return nil, err
 	}
-	visible := func(x *fsmpb.ManagedCertificate) bool { return c.mayUseCertificate(st, x) }
-	return paged(p, st.Certificates(c.param("tenant"), p.after), (*fsmpb.ManagedCertificate).GetName, visible,
-		func(x *fsmpb.ManagedCertificate) wire.ManagedCertificate { return certificateJSON(st, x) }), nil
+	visible := func(x *fsmpb.ManagedCertificate) bool { return MayUse(c, st, x) }
+	return rest.Paginate(p, st.Certificates(c.Param("tenant"), p.After), (*fsmpb.ManagedCertificate).GetName, visible,
+		func(x *fsmpb.ManagedCertificate) wire.ManagedCertificate { return CertificateJSON(st, x) }), nil
 }
 
-func getCertificate(_ *Server, c *call, st *fsm.State) (any, error) {
+func getCertificate(c *rest.Call, st *fsm.State) (any, error) {
 	row, err := certificateOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	return certificateJSON(st, row), nil
+	return CertificateJSON(st, row), nil
 }
 
 // certificateOf returns the certificate that the path names.
-func certificateOf(c *call, st *fsm.State) (*fsmpb.ManagedCertificate, error) {
-	if _, err := tenantOf(c, st); err != nil {
+func certificateOf(c *rest.Call, st *fsm.State) (*fsmpb.ManagedCertificate, error) {
+	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, err
 	}
-	row, ok := st.Certificate(c.param("tenant"), c.param("certificate"))
-	if !ok || !c.mayUseCertificate(st, row) {
-		return nil, refuse(wire.CodeCertificateNotFound, "tenant %q has no managed certificate %q", c.param("tenant"), c.param("certificate"))
+	row, ok := st.Certificate(c.Param("tenant"), c.Param("certificate"))
+	if !ok || !MayUse(c, st, row) {
+		return nil, problem.New(wire.CodeCertificateNotFound, "tenant %q has no managed certificate %q", c.Param("tenant"), c.Param("certificate"))
 	}
 	return row, nil
 }
 
 // putCertificate creates or updates a managed certificate, which the leader then orders.
-func (s *Server) putCertificate(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) putCertificate(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
 	var in wire.ManagedCertificatePut
-	d := decodeBody(raw, &in)
+	d := rest.DecodeBody(raw, &in)
 	keepFleets := len(in.Fleets) == 0
-	spec := d.certificate(&in)
+	spec := DecodeCertificate(d, &in)
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	st, err := s.confirmed(c.ctx)
+	st, err := s.node.ConfirmedState(c.Ctx)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := tenantOf(c, st); err != nil {
+	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, err
 	}
-	tenant, name := c.param("tenant"), c.param("certificate")
+	tenant, name := c.Param("tenant"), c.Param("certificate")
 	if spec.Issuer == "" {
 		if spec.Issuer, err = impliedIssuer(st, tenant, name, spec.Names); err != nil {
 			return nil, err
 		}
 	}
-	if err := cmp.Or(checkLocalCertificate(st, tenant, spec), checkWildcards(st, tenant, spec)); err != nil {
+	if err := cmp.Or(CheckLocalCertificate(st, tenant, spec), checkWildcards(st, tenant, spec)); err != nil {
 		return nil, err
 	}
 	if keepFleets {
 		spec.Fleets = st.CertificateFleets(tenant, name) // older feature levels ignore KeepFleets
 	}
 	command := &fsmpb.PutCertificate{Tenant: tenant, Name: name, Spec: spec, KeepFleets: keepFleets}
-	key, err := c.idempotency(raw)
+	key, err := c.IdempotencyKey(raw)
 	if err != nil {
 		return nil, err
 	}
-	var prepared preparedSecret
-	if first, _ := c.replayOr(st, key, nil); first == nil { // a repeated request must not write the secret again
-		if prepared, err = s.prepareSecret(c, st, command); err != nil {
+	var prepared PreparedSecret
+	if first, _ := c.ReplayOr(st, key, nil); first == nil { // a repeated request must not write the secret again
+		if prepared, err = s.PrepareSecret(c, st, command); err != nil {
 			return nil, err
 		}
 	}
 	return s.writeCertificate(c, raw, command, prepared)
 }
 
-// preparedSecret tells whether an existing secret got further fleets, and whether it lost a copy for that.
-type preparedSecret struct{ widened, withdrawn bool }
+// PreparedSecret tells whether an existing secret got further fleets, and whether it lost a copy for that.
+type PreparedSecret struct{ widened, withdrawn bool }
 
-// prepareSecret writes a certificate's secret before the certificate is put, if necessary. A
+// PrepareSecret writes a certificate's secret before the certificate is put, if necessary. A
 // missing secret gets a placeholder, because a listener never starts without its secret. So does a
 // copy whose key would spread. Further fleets get only the version that was checked here, whereas
 // Apply would also give them a copy that has arrived since.
-func (s *Server) prepareSecret(c *call, st *fsm.State, command *fsmpb.PutCertificate) (preparedSecret, error) {
+func (s *Service) PrepareSecret(c *rest.Call, st *fsm.State, command *fsmpb.PutCertificate) (PreparedSecret, error) {
 	tenant, name := command.Tenant, command.Name
 	x, exists := st.Secret(tenant, name)
-	var out preparedSecret
+	var out PreparedSecret
 	if exists && !command.KeepFleets {
-		out.widened = !servesAll(x, command.Spec.Fleets)
-		out.withdrawn = s.mustWithdrawCopy(st, x, command.Spec.Fleets)
+		out.widened = !secrets.ServesAll(x, command.Spec.Fleets)
+		out.withdrawn = s.deps.Secrets.MustWithdrawCopy(st, x, command.Spec.Fleets)
 	}
 	leftToApply := st.FeatureLevel() >= fsm.LevelPreconditions && !out.widened
 	if exists && (leftToApply || slices.Equal(x.Fleets, command.Spec.Fleets)) {
-		return preparedSecret{}, nil
+		return PreparedSecret{}, nil
 	}
-	if _, _, err := s.tryOut(c, &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}}); err != nil {
+	if _, _, err := s.node.DryRun(c, &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}}); err != nil {
 		return out, err
 	}
 	secret := &fsmpb.PutSecret{Tenant: tenant, Name: name, Sealed: x.GetSealed(), KeyId: x.GetKeyId(), Hash: x.GetHash(), Info: x.GetInfo()}
@@ -187,46 +190,46 @@ func (s *Server) prepareSecret(c *call, st *fsm.State, command *fsmpb.PutCertifi
 		if err != nil {
 			return out, err
 		}
-		if secret, err = s.CertificateSecret(c.ctx, tenant, name, chain, key); err != nil {
+		if secret, err = s.deps.Secrets.CertificateSecret(c.Ctx, tenant, name, chain, key); err != nil {
 			return out, err
 		}
 	}
 	secret.Fleets = command.Spec.Fleets
 	secret.ExpectVersion = x.GetVersion()
-	_, err := s.send(c, &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: secret}})
+	_, err := s.node.Send(c, &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: secret}})
 	if fsm.CodeOf(err) == fsm.CodeRevisionConflict { // the certificate has just been issued or copied
-		if st, err = s.confirmed(c.ctx); err != nil {
+		if st, err = s.node.ConfirmedState(c.Ctx); err != nil {
 			return out, err
 		}
-		return s.prepareSecret(c, st, command)
+		return s.PrepareSecret(c, st, command)
 	}
 	command.KeepFleets = true
 	command.Renew = command.Renew || out.withdrawn
 	return out, err
 }
 
-func (s *Server) writeCertificate(c *call, raw []byte, command *fsmpb.PutCertificate, prepared preparedSecret) (*answer, error) {
-	r, err := s.propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}})
+func (s *Service) writeCertificate(c *rest.Call, raw []byte, command *fsmpb.PutCertificate, prepared PreparedSecret) (*rest.Response, error) {
+	r, err := s.node.Propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}})
 	if err != nil {
 		return nil, err
 	}
 	out := wire.ManagedCertificateWritten{Name: command.Name, Tenant: command.Tenant, Index: r.GetIndex()}
 	out.Unchanged = r.GetUnchanged() && !prepared.widened
 	notices := wildcardWarnings(command.Spec)
-	if prepared.withdrawn && c.asksFor(wire.HeaderReview) {
+	if prepared.withdrawn && c.HeaderBool(wire.HeaderReview) {
 		pending := review.PendingCertificates(command.Name)[0]
 		pending.Finding = true
 		notices = append(notices, pending)
 	}
 	if fleets := command.Spec.Fleets; len(fleets) > 0 {
 		secret := &fsmpb.PutSecret{Tenant: command.Tenant, Name: command.Name, Fleets: fleets}
-		barred, _ := c.barredBy(s.since(c, r), secret)
+		barred, _ := secrets.ExcludedFleetWarnings(c, s.node.StateAfter(c, r), secret)
 		notices = append(notices, barred...)
 	}
 	if len(notices) > 0 {
 		out.Notices = &notices
 	}
-	return &answer{status: statusOf(r), body: out}, nil
+	return &rest.Response{Status: rest.WriteStatus(r), Body: out}, nil
 }
 
 // onlyIssuer returns the ACME issuer of a tenant that has one. Local CAs do not count, so that adding
@@ -244,13 +247,13 @@ func onlyIssuer(st *fsm.State, tenant, host string) (string, error) {
 			missing = "ACME issuer, and no local CA that covers all the names"
 		}
 		command := cmp.Or(site.LocalCommand(host, local), "ecpctl issuers put")
-		return "", refuse(wire.CodeIssuerNotFound, "tenant %q has no %s: create one first (%s)", tenant, missing, command)
+		return "", problem.New(wire.CodeIssuerNotFound, "tenant %q has no %s: create one first (%s)", tenant, missing, command)
 	case 1:
 		return names[0], nil
 	}
-	return "", refuseAll([]wire.FieldError{{
+	return "", problem.InvalidBody([]wire.FieldError{{
 		Path: "issuer", Code: wire.CodeInvalid,
-		Detail: "the tenant has several issuers; specify one of: " + strings.Join(names[:min(len(names), maxNamed)], ", "),
+		Detail: "the tenant has several issuers; specify one of: " + strings.Join(names[:min(len(names), rest.MaxListed)], ", "),
 	}})
 }
 
@@ -262,7 +265,7 @@ func checkWildcards(st *fsm.State, tenant string, spec *fsmpb.CertificateSpec) e
 	if !ok || i < 0 || allowsWildcards {
 		return nil // Apply refuses an issuer that is unknown
 	}
-	return refuseAll([]wire.FieldError{{Path: decode.ItemPath("names", i), Code: wire.CodeInvalid, Detail: fmt.Sprintf(
+	return problem.InvalidBody([]wire.FieldError{{Path: decode.ItemPath("names", i), Code: wire.CodeInvalid, Detail: fmt.Sprintf(
 		"the wildcard name %s requires a DNS-01 challenge, but issuer %q has no DNS settings: "+
 			"add them (ecpctl issuers put --help)", spec.Names[i], spec.Issuer)}})
 }
@@ -270,8 +273,8 @@ func checkWildcards(st *fsm.State, tenant string, spec *fsmpb.CertificateSpec) e
 // dnsName is a name in lower case, without a dot at the end.
 var dnsName = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?([.][a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)*$`)
 
-// certificate converts the body of a PUT.
-func (d decoder) certificate(in *wire.ManagedCertificatePut) *fsmpb.CertificateSpec {
+// DecodeCertificate validates and converts the body of a PUT of a managed certificate.
+func DecodeCertificate(d *decode.Decoder, in *wire.ManagedCertificatePut) *fsmpb.CertificateSpec {
 	if n := len(in.Names); n == 0 || n > maxCertificateNames {
 		d.Fail(wire.CodeInvalid, "names", "must have 1 to %d DNS names, not %d", maxCertificateNames, n)
 		in.Names = nil
@@ -283,17 +286,17 @@ func (d decoder) certificate(in *wire.ManagedCertificatePut) *fsmpb.CertificateS
 			d.Fail(wire.CodeInvalid, decode.ItemPath("names", i), "%s is listed twice", name)
 		}
 	}
-	if detail := checkFreeName(in.Issuer); in.Issuer != "" && detail != "" {
+	if detail := rest.CheckName(in.Issuer); in.Issuer != "" && detail != "" {
 		d.Fail(wire.CodeInvalidName, "issuer", "%s", detail)
 	}
-	if !printableASCII(in.Profile) {
+	if !rest.IsPrintableASCII(in.Profile) {
 		d.Fail(wire.CodeInvalid, "profile", "must contain only printable ASCII characters")
 	}
-	if slices.Equal(in.Fleets, []string{allFleets}) {
+	if slices.Equal(in.Fleets, []string{secrets.AllFleets}) {
 		in.Fleets = nil
 	}
 	for i, fleet := range in.Fleets {
-		if detail := checkOwnName(fleet); detail != "" {
+		if detail := rest.CheckStrictName(fleet); detail != "" {
 			d.Fail(wire.CodeInvalidName, decode.ItemPath("fleets", i), "%s", detail)
 		}
 	}
@@ -328,7 +331,7 @@ func standIn(names []string, now time.Time) (chain, key []byte, err error) {
 		return nil, nil, fmt.Errorf("generate a serial number: %w", err)
 	}
 	c := &x509.Certificate{
-		SerialNumber: serial, Subject: pkix.Name{CommonName: standInPrefix + names[0]}, DNSNames: names,
+		SerialNumber: serial, Subject: pkix.Name{CommonName: explain.PlaceholderPrefix + names[0]}, DNSNames: names,
 		NotBefore: now.Add(-time.Hour), NotAfter: now.Add(standInLife),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}, BasicConstraintsValid: true,
 	}
@@ -344,8 +347,8 @@ func standIn(names []string, now time.Time) (chain, key []byte, err error) {
 }
 
 // renewCertificate orders a certificate now, as it is.
-func (s *Server) renewCertificate(c *call) (*answer, error) {
-	st, err := s.confirmed(c.ctx)
+func (s *Service) renewCertificate(c *rest.Call) (*rest.Response, error) {
+	st, err := s.node.ConfirmedState(c.Ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -356,7 +359,7 @@ func (s *Server) renewCertificate(c *call) (*answer, error) {
 	if row.GetProgress() == nil && st.ReadOnly() == nil {
 		// Without any progress the certificate counts as new, and the leader may reuse its secret.
 		record := &fsmpb.RecordCertificate{Tenant: row.Tenant, Name: row.Name, Index: row.Index, Progress: &fsmpb.CertificateProgress{}}
-		if _, err := s.send(c, &fsmpb.Command{Op: &fsmpb.Command_RecordCertificate{RecordCertificate: record}}); err != nil {
+		if _, err := s.node.Send(c, &fsmpb.Command{Op: &fsmpb.Command_RecordCertificate{RecordCertificate: record}}); err != nil {
 			return nil, err
 		}
 	}
@@ -364,16 +367,16 @@ func (s *Server) renewCertificate(c *call) (*answer, error) {
 	spec.Fleets = st.CertificateFleets(row.GetTenant(), row.GetName())
 	return s.writeCertificate(c, nil, &fsmpb.PutCertificate{
 		Tenant: row.GetTenant(), Name: row.GetName(), Spec: spec, Renew: true, KeepFleets: true,
-	}, preparedSecret{})
+	}, PreparedSecret{})
 }
 
 // deleteCertificate ends the renewals. The secret stays.
-func (s *Server) deleteCertificate(c *call) (*answer, error) {
-	fleet := c.query.Get("released_by")
-	if detail := checkOwnName(fleet); c.query.Has("released_by") && detail != "" {
-		return nil, refuseParameter("released_by", "%s", detail)
+func (s *Service) deleteCertificate(c *rest.Call) (*rest.Response, error) {
+	fleet := c.Query.Get("released_by")
+	if detail := rest.CheckStrictName(fleet); c.Query.Has("released_by") && detail != "" {
+		return nil, problem.InvalidParameter("released_by", "%s", detail)
 	}
-	return s.delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteCertificate{
-		DeleteCertificate: &fsmpb.DeleteCertificate{Tenant: c.param("tenant"), Name: c.param("certificate"), ReleasedBy: fleet},
+	return s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteCertificate{
+		DeleteCertificate: &fsmpb.DeleteCertificate{Tenant: c.Param("tenant"), Name: c.Param("certificate"), ReleasedBy: fleet},
 	}})
 }

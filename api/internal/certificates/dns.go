@@ -1,4 +1,4 @@
-package api
+package certificates
 
 import (
 	"cmp"
@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -26,7 +28,7 @@ func dnsProofJSON(p *fsmpb.DNSProof) *wire.DNSProof {
 	if p == nil {
 		return nil
 	}
-	out := &wire.DNSProof{Wait: millisJSON(p.GetWaitMs()), Resolver: p.GetResolver()}
+	out := &wire.DNSProof{Wait: rest.FormatMillis(p.GetWaitMs()), Resolver: p.GetResolver()}
 	switch {
 	case p.GetCloudflare():
 		out.Cloudflare = &wire.DNSCloudflare{Zone: p.GetZone()}
@@ -38,27 +40,27 @@ func dnsProofJSON(p *fsmpb.DNSProof) *wire.DNSProof {
 	return out
 }
 
-// dnsProof converts how names are proved in the DNS, but for the password; nil is nil.
-func (d decoder) dnsProof(in *wire.DNSProof) *fsmpb.DNSProof {
+// decodeDNSProof converts how names are proved in the DNS, but for the password; nil is nil.
+func decodeDNSProof(d *decode.Decoder, in *wire.DNSProof) *fsmpb.DNSProof {
 	if in == nil {
 		return nil
 	}
 	spec := &fsmpb.DNSProof{WaitMs: defaultDNSWait.Milliseconds()}
-	d.parse("dns.wait", in.Wait, `a duration between "0s" and "3m"`, func(text string) bool {
-		return millis(&spec.WaitMs)(text) && 0 <= spec.WaitMs && spec.WaitMs <= maxDNSWait.Milliseconds()
+	d.Parse("dns.wait", in.Wait, `a duration between "0s" and "3m"`, func(text string) bool {
+		return decode.Millis(&spec.WaitMs)(text) && 0 <= spec.WaitMs && spec.WaitMs <= maxDNSWait.Milliseconds()
 	})
 	if in.Resolver != "" {
-		spec.Resolver = d.dnsServer("dns.resolver", in.Resolver)
+		spec.Resolver = decodeDNSServer(d, "dns.resolver", in.Resolver)
 	}
 	switch {
 	case dnsProviders(in) != 1:
 		d.Fail(wire.CodeInvalid, "dns", `exactly one of "rfc2136", "webhook" and "cloudflare" is required`)
 	case in.Cloudflare != nil:
-		d.dnsCloudflare(in.Cloudflare, spec)
+		decodeCloudflare(d, in.Cloudflare, spec)
 	case in.RFC2136 != nil:
-		d.dnsUpdates(in.RFC2136, spec)
+		decodeDNSUpdates(d, in.RFC2136, spec)
 	default:
-		d.dnsWebhook(in.Webhook, spec)
+		decodeDNSWebhook(d, in.Webhook, spec)
 	}
 	return spec
 }
@@ -74,11 +76,11 @@ func dnsProviders(in *wire.DNSProof) int {
 	return count
 }
 
-func (d decoder) dnsUpdates(in *wire.DNSUpdates, spec *fsmpb.DNSProof) {
+func decodeDNSUpdates(d *decode.Decoder, in *wire.DNSUpdates, spec *fsmpb.DNSProof) {
 	const at = "dns.rfc2136."
-	spec.Server, spec.Key, spec.Zone = d.dnsServer(at+"server", in.Server), strings.TrimSuffix(in.Key, "."), strings.TrimSuffix(in.Zone, ".")
+	spec.Server, spec.Key, spec.Zone = decodeDNSServer(d, at+"server", in.Server), strings.TrimSuffix(in.Key, "."), strings.TrimSuffix(in.Zone, ".")
 	spec.Algorithm = cmp.Or(in.Algorithm, defaultTSIG)
-	d.word(at+"algorithm", in.Algorithm, defaultTSIG, "hmac-sha384", "hmac-sha512")
+	d.OneOf(at+"algorithm", in.Algorithm, defaultTSIG, "hmac-sha384", "hmac-sha512")
 	if !isZone(spec.Key) {
 		d.Fail(wire.CodeInvalid, at+"key", "must be the name of the TSIG key that signs updates, not %.100q", in.Key)
 	}
@@ -90,14 +92,14 @@ func (d decoder) dnsUpdates(in *wire.DNSUpdates, spec *fsmpb.DNSProof) {
 	}
 }
 
-func (d decoder) dnsWebhook(in *wire.DNSWebhook, spec *fsmpb.DNSProof) {
+func decodeDNSWebhook(d *decode.Decoder, in *wire.DNSWebhook, spec *fsmpb.DNSProof) {
 	const at = "dns.webhook."
-	spec.Url, spec.User = d.Text(at+"url", in.URL, maxURLBytes), d.Text(at+"user", in.User, maxPasswordBytes)
+	spec.Url, spec.User = d.Text(at+"url", in.URL, decode.MaxURLBytes), d.Text(at+"user", in.User, maxPasswordBytes)
 	u, err := url.Parse(in.URL)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || strings.ContainsAny(in.URL, "?#") {
 		d.Fail(wire.CodeInvalid, at+"url", "must be an http or https URL without credentials, query or fragment")
 	}
-	if strings.Contains(in.User, ":") || !printableASCII(in.User) {
+	if strings.Contains(in.User, ":") || !rest.IsPrintableASCII(in.User) {
 		d.Fail(wire.CodeInvalid, at+"user", "must contain only printable ASCII characters and no colon")
 	}
 	if in.User == "" && in.Password != "" {
@@ -106,8 +108,8 @@ func (d decoder) dnsWebhook(in *wire.DNSWebhook, spec *fsmpb.DNSProof) {
 	d.Text(at+"password", in.Password, maxPasswordBytes)
 }
 
-// dnsServer returns the host and port of a DNS server; its port is 53 unless the text has another.
-func (d decoder) dnsServer(path, text string) string {
+// decodeDNSServer returns the host and port of a DNS server; its port is 53 unless the text has another.
+func decodeDNSServer(d *decode.Decoder, path, text string) string {
 	host, port, err := net.SplitHostPort(text)
 	if err != nil {
 		host, port = text, "53"

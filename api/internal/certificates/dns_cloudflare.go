@@ -1,9 +1,11 @@
-package api
+package certificates
 
 import (
 	"regexp"
 	"strings"
 
+	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -16,8 +18,8 @@ var (
 	cloudflareGlobalKey = regexp.MustCompile(`^(cfk_.*|[0-9a-f]{37})$`)
 )
 
-// dnsCloudflare validates the settings for Cloudflare and trims the token. No error quotes the token.
-func (d decoder) dnsCloudflare(in *wire.DNSCloudflare, spec *fsmpb.DNSProof) {
+// decodeCloudflare validates the settings for Cloudflare and trims the token. No error quotes the token.
+func decodeCloudflare(d *decode.Decoder, in *wire.DNSCloudflare, spec *fsmpb.DNSProof) {
 	const at = "dns.cloudflare."
 	spec.Cloudflare = true
 	spec.Zone = strings.ToLower(strings.TrimSuffix(in.Zone, "."))
@@ -40,15 +42,15 @@ func (d decoder) dnsCloudflare(in *wire.DNSCloudflare, spec *fsmpb.DNSProof) {
 
 // keepCloudflare completes DNS settings that name no provider, if the stored issuer uses Cloudflare.
 // A client that predates the field sends such settings when it changes something else.
-func (s *Server) keepCloudflare(c *call, in *wire.DNSProof) error {
+func (s *Service) keepCloudflare(c *rest.Call, in *wire.DNSProof) error {
 	if in == nil || dnsProviders(in) > 0 {
 		return nil
 	}
-	st, err := s.confirmed(c.ctx)
+	st, err := s.node.ConfirmedState(c.Ctx)
 	if err != nil {
 		return err
 	}
-	old, _ := st.Issuer(c.param("tenant"), c.param("issuer"))
+	old, _ := st.Issuer(c.Param("tenant"), c.Param("issuer"))
 	if stored := old.GetSpec().GetDns(); stored.GetCloudflare() {
 		in.Cloudflare = &wire.DNSCloudflare{Zone: stored.GetZone()}
 	}

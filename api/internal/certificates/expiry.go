@@ -1,16 +1,14 @@
-package api
+package certificates
 
 import (
-	"cmp"
 	"fmt"
 	"iter"
 	"slices"
 	"strconv"
 	"time"
 
-	"github.com/golang-jwt/jwt/v5"
-	"google.golang.org/protobuf/proto"
-
+	"github.com/org/envoy-control-plane/api/internal/rest"
+	"github.com/org/envoy-control-plane/api/internal/secrets"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -18,12 +16,12 @@ import (
 )
 
 // listExpiries lists the certificates of connected proxies, and the secrets, local CAs and documents that expire, soonest first.
-func listExpiries(s *Server, c *call, st *fsm.State) (any, error) {
-	t, err := tenantOf(c, st)
+func (s *Service) listExpiries(c *rest.Call, st *fsm.State) (any, error) {
+	t, err := rest.TenantOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	p, err := c.page("expiries")
+	p, err := c.Page("expiries")
 	if err != nil {
 		return nil, err
 	}
@@ -33,21 +31,21 @@ func listExpiries(s *Server, c *call, st *fsm.State) (any, error) {
 			q.Proxies = append(q.Proxies, row.GetId())
 		}
 	}
-	agents := s.agentReports(c.ctx, q)
-	p.missing = missing(nil, agents.Missing...)
-	first := smallest[wire.Expiry]{limit: p.limit + 1} // one more shows whether there is a next page
+	agents := s.deps.Agents.Reports(c.Ctx, q)
+	p.Missing = rest.MissingNodes(nil, agents.Missing...)
+	first := rest.Smallest[wire.Expiry]{Limit: p.Limit + 1} // one more shows whether there is a next page
 	add := func(x wire.Expiry) {
-		if key := expiryKey(x); key > p.after {
-			first.add(key, x)
+		if key := expiryKey(x); key > p.After {
+			first.Add(key, x)
 		}
 	}
-	for x := range c.proxyExpiries(st, t.GetName(), agents) {
+	for x := range proxyExpiries(c, st, t.GetName(), agents) {
 		add(x)
 	}
-	for x := range c.storedExpiries(s, st, t.GetName()) {
+	for x := range s.StoredExpiries(c, st, t.GetName()) {
 		add(x)
 	}
-	return paged(p, first.sorted(), expiryKey, nil, func(x wire.Expiry) wire.Expiry { return x }), nil
+	return rest.Paginate(p, first.Sorted(), expiryKey, nil, func(x wire.Expiry) wire.Expiry { return x }), nil
 }
 
 // expiryKey orders the list, and is its cursor. It starts with the time as 20 digits.
@@ -66,13 +64,13 @@ func expiryKey(x wire.Expiry) string {
 }
 
 // proxyExpiries yields the certificates of the proxies that the caller may see.
-func (c *call) proxyExpiries(st *fsm.State, tenant string, agents agentstatus.Reports) iter.Seq[wire.Expiry] {
+func proxyExpiries(c *rest.Call, st *fsm.State, tenant string, agents agentstatus.Reports) iter.Seq[wire.Expiry] {
 	now := time.Now()
 	return func(yield func(wire.Expiry) bool) {
 		var fleets []string // shared by consecutive proxies
 		for row := range st.Proxies(tenant, "") {
 			cert := agents.Certificate(row)
-			if cert == nil || !c.has(row.GetFleet()) {
+			if cert == nil || !c.HasRole(row.GetFleet()) {
 				continue
 			}
 			// A disconnected proxy matters only if its certificate may be the cause.
@@ -84,7 +82,7 @@ func (c *call) proxyExpiries(st *fsm.State, tenant string, agents agentstatus.Re
 			}
 			if !yield(wire.Expiry{
 				Kind: wire.ExpiryProxy, Name: row.GetId(), Fleets: fleets,
-				Expires: instantJSON(cert.GetNotAfter()), Soon: fsm.ExpiresSoon(cert, now),
+				Expires: rest.Time(cert.GetNotAfter()), Soon: fsm.ExpiresSoon(cert, now),
 			}) {
 				return
 			}
@@ -92,23 +90,23 @@ func (c *call) proxyExpiries(st *fsm.State, tenant string, agents agentstatus.Re
 	}
 }
 
-// storedExpiries yields the certificates in the secrets, issuers and documents that the caller may see,
+// StoredExpiries yields the certificates in the secrets, issuers and documents that the caller may see,
 // in no order.
-func (c *call) storedExpiries(s *Server, st *fsm.State, tenant string) iter.Seq[wire.Expiry] {
+func (s *Service) StoredExpiries(c *rest.Call, st *fsm.State, tenant string) iter.Seq[wire.Expiry] {
 	now := time.Now()
 	return func(yield func(wire.Expiry) bool) {
 		for x := range st.SecretsOf(tenant, "") {
-			cert := Validity(s.deps.Secrets, x)
-			if cert != nil && c.mayUse(x) && !yield(wire.Expiry{
+			cert := secrets.Validity(s.deps.Sealer, x)
+			if cert != nil && secrets.MayUse(c, x) && !yield(wire.Expiry{
 				Kind: wire.ExpirySecret, Name: x.GetName(), Fleets: x.GetFleets(),
-				Expires: instantJSON(cert.GetNotAfter()), Soon: fsm.ExpiresSoon(cert, now),
+				Expires: rest.Time(cert.GetNotAfter()), Soon: fsm.ExpiresSoon(cert, now),
 			}) {
 				return
 			}
 		}
 		for x := range st.Issuers(tenant, "") {
 			ca := x.GetSpec().GetLocal()
-			if ca == nil || !c.has("") { // issuers need a role for the whole tenant
+			if ca == nil || !c.HasRole("") { // issuers need a role for the whole tenant
 				continue
 			}
 			expires, soon := LocalCAExpiry(ca, now)
@@ -118,60 +116,17 @@ func (c *call) storedExpiries(s *Server, st *fsm.State, tenant string) iter.Seq[
 		}
 		for f := range st.Fleets(tenant, "") {
 			rev, ok := st.Revision(tenant, f.GetName(), 0)
-			if !ok || !c.has(f.GetName()) {
+			if !ok || !c.HasRole(f.GetName()) {
 				continue
 			}
 			for id, cert := range s.bundleValidities(rev) {
 				if !yield(wire.Expiry{
 					Kind: wire.ExpiryDocument, Name: id, Fleets: []string{f.GetName()},
-					Expires: instantJSON(cert.GetNotAfter()), Soon: fsm.ExpiresSoon(cert, now),
+					Expires: rest.Time(cert.GetNotAfter()), Soon: fsm.ExpiresSoon(cert, now),
 				}) {
 					return
 				}
 			}
 		}
 	}
-}
-
-// Validity returns the validity period of whichever part of a secret expires first: a certificate,
-// or a credential's token. It returns nil if none is known to expire. Credentials are decrypted for
-// this, so that it also works for those stored by earlier versions; keys may be nil.
-func Validity(keys Sealer, x *fsmpb.Secret) *fsmpb.Certificate {
-	if x.GetInfo().GetFor() == "" || keys == nil {
-		return fsm.FirstToExpire(x)
-	}
-	plain, err := keys.Open(x.GetTenant(), x.GetName(), x.GetKeyId(), x.GetSealed())
-	defer clear(plain)
-	var c fsmpb.Credential
-	if err != nil || proto.Unmarshal(plain, &c) != nil {
-		return nil // the source's status reports this
-	}
-	return credentialValidity(&c, x.GetAt())
-}
-
-// credentialExpiry returns when a credential expires, or nil for other secrets.
-func (s *Server) credentialExpiry(x *fsmpb.Secret) *time.Time {
-	if x.GetInfo().GetFor() == "" {
-		return nil
-	}
-	return nanosJSON(Validity(s.deps.Secrets, x).GetNotAfter())
-}
-
-// credentialValidity is Validity for a decrypted credential. stored stands in for a token's missing
-// issue time. Only a JWT reveals its expiry; verifying it is the registry's job.
-func credentialValidity(c *fsmpb.Credential, stored int64) (first *fsmpb.Certificate) {
-	var claims jwt.RegisteredClaims
-	if _, _, err := jwt.NewParser().ParseUnverified(c.GetToken(), &claims); err == nil && claims.ExpiresAt != nil {
-		first = earlier(nil, cmp.Or(claims.IssuedAt, jwt.NewNumericDate(time.Unix(0, stored))).Time, claims.ExpiresAt.Time)
-	}
-	return earliestIn(first, c.GetCert())
-}
-
-// earlier returns whichever of two validity periods ends first. The first one may be nil.
-func earlier(first *fsmpb.Certificate, from, until time.Time) *fsmpb.Certificate {
-	// Nanoseconds overflow in 2262, and "never" is often written as the year 9999.
-	if until.Year() < 2200 && (first == nil || until.UnixNano() < first.NotAfter) {
-		return &fsmpb.Certificate{NotBefore: from.UnixNano(), NotAfter: until.UnixNano()}
-	}
-	return first
 }

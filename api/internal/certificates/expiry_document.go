@@ -1,12 +1,11 @@
-package api
+package certificates
 
 import (
-	"crypto/x509"
 	"encoding/json"
-	"encoding/pem"
 	"iter"
 	"strings"
 
+	"github.com/org/envoy-control-plane/api/internal/secrets"
 	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -17,7 +16,7 @@ const maxCachedBundles = 10_000
 
 // bundleValidities yields the ID of each ConfigMap in a revision, with the validity period of
 // the CA certificate in it that expires first.
-func (s *Server) bundleValidities(rev *fsm.Revision) iter.Seq2[string, *fsmpb.Certificate] {
+func (s *Service) bundleValidities(rev *fsm.Revision) iter.Seq2[string, *fsmpb.Certificate] {
 	return func(yield func(string, *fsmpb.Certificate) bool) {
 		for res := range rev.Resources(fsm.TypeDocument) {
 			if !strings.HasPrefix(res.GetName(), "ConfigMap/") {
@@ -40,16 +39,5 @@ func bundleValidity(res *fsmpb.Resource) *fsmpb.Certificate {
 	if object, err := translation.Object(res); err != nil || json.Unmarshal(object, &configMap) != nil {
 		return nil
 	}
-	return earliestIn(nil, strings.TrimPrefix(configMap.Data["ca.crt"], "\ufeff"))
-}
-
-// earliestIn returns the validity period that ends first, among a known one, which may be nil, and those
-// of PEM certificates.
-func earliestIn(first *fsmpb.Certificate, text string) *fsmpb.Certificate {
-	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
-		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
-			first = earlier(first, cert.NotBefore, cert.NotAfter)
-		}
-	}
-	return first
+	return secrets.EarliestExpiry(nil, strings.TrimPrefix(configMap.Data["ca.crt"], "\ufeff"))
 }

@@ -1,4 +1,4 @@
-package api
+package certificates
 
 import (
 	"cmp"
@@ -7,29 +7,31 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/base64"
-	"encoding/pem"
 	"fmt"
 	"net/mail"
 	"strings"
 
 	"github.com/mholt/acmez/v3/acme"
 
+	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
+	"github.com/org/envoy-control-plane/api/internal/seal"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 const (
-	maxURLBytes   = 2048
 	maxEmailBytes = 254
 	maxKIDBytes   = 1024
-	maxCABytes    = 64 << 10
 )
 
-func issuerJSON(x *fsmpb.Issuer, thumbprint string) wire.Issuer {
+// IssuerJSON converts an issuer for a response. thumbprint is that of the tenant's account key.
+func IssuerJSON(x *fsmpb.Issuer, thumbprint string) wire.Issuer {
 	out := wire.Issuer{
 		Name: x.GetName(), Tenant: x.GetTenant(), Directory: x.GetSpec().GetDirectory(), Email: x.GetSpec().GetEmail(),
-		CA: x.GetSpec().GetCa(), Thumbprint: thumbprint, Index: x.GetIndex(), At: instantJSON(x.GetAt()), By: x.GetBy(),
+		CA: x.GetSpec().GetCa(), Thumbprint: thumbprint, Index: x.GetIndex(), At: rest.Time(x.GetAt()), By: x.GetBy(),
 	}
 	if kid := x.GetSpec().GetEabKid(); kid != "" {
 		out.EAB = &wire.ExternalAccount{KID: kid}
@@ -40,54 +42,54 @@ func issuerJSON(x *fsmpb.Issuer, thumbprint string) wire.Issuer {
 	return out
 }
 
-func listIssuers(_ *Server, c *call, st *fsm.State) (any, error) {
-	if _, err := tenantOf(c, st); err != nil {
+func listIssuers(c *rest.Call, st *fsm.State) (any, error) {
+	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, err
 	}
-	p, err := c.page("issuers")
+	p, err := c.Page("issuers")
 	if err != nil {
 		return nil, err
 	}
-	account, _ := st.Account(c.param("tenant"))
-	return paged(p, st.Issuers(c.param("tenant"), p.after), (*fsmpb.Issuer).GetName, nil, func(x *fsmpb.Issuer) wire.Issuer {
-		return issuerJSON(x, account.GetThumbprint())
+	account, _ := st.Account(c.Param("tenant"))
+	return rest.Paginate(p, st.Issuers(c.Param("tenant"), p.After), (*fsmpb.Issuer).GetName, nil, func(x *fsmpb.Issuer) wire.Issuer {
+		return IssuerJSON(x, account.GetThumbprint())
 	}), nil
 }
 
-func getIssuer(_ *Server, c *call, st *fsm.State) (any, error) {
-	if _, err := tenantOf(c, st); err != nil {
+func getIssuer(c *rest.Call, st *fsm.State) (any, error) {
+	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, err
 	}
-	row, ok := st.Issuer(c.param("tenant"), c.param("issuer"))
+	row, ok := st.Issuer(c.Param("tenant"), c.Param("issuer"))
 	if !ok {
-		return nil, refuse(wire.CodeIssuerNotFound, "tenant %q has no issuer %q", c.param("tenant"), c.param("issuer"))
+		return nil, problem.New(wire.CodeIssuerNotFound, "tenant %q has no issuer %q", c.Param("tenant"), c.Param("issuer"))
 	}
-	account, _ := st.Account(c.param("tenant"))
-	return issuerJSON(row, account.GetThumbprint()), nil
+	account, _ := st.Account(c.Param("tenant"))
+	return IssuerJSON(row, account.GetThumbprint()), nil
 }
 
 // putIssuer also makes the tenant's account key, if there is none. It does so for a local CA too,
 // because clients read the thumbprint from any issuer.
-func (s *Server) putIssuer(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) putIssuer(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
-		return nil, withoutText(err)
+		return nil, rest.RedactSyntaxError(err)
 	}
 	var in wire.IssuerPut
-	d := decodeBody(raw, &in)
+	d := rest.DecodeBody(raw, &in)
 	if err := s.keepCloudflare(c, in.DNS); err != nil {
 		return nil, err
 	}
-	spec := d.issuer(&in, s.deps.Directories)
+	spec := s.DecodeIssuer(d, &in)
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	tenant, name := c.param("tenant"), c.param("issuer")
-	st, err := s.confirmed(c.ctx)
+	tenant, name := c.Param("tenant"), c.Param("issuer")
+	st, err := s.node.ConfirmedState(c.Ctx)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := tenantOf(c, st); err != nil {
+	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, err
 	}
 	old, _ := st.Issuer(tenant, name)
@@ -101,64 +103,65 @@ func (s *Server) putIssuer(c *call) (*answer, error) {
 		return nil, err
 	}
 	if _, there := st.Account(tenant); !there {
-		if err := s.makeAccount(c, tenant); err != nil {
+		if err := s.EnsureAccount(c, tenant); err != nil {
 			return nil, err
 		}
 	}
-	sum, err := s.keyedSum(raw) // the body may have a key
+	sum, err := seal.BodyDigest(s.deps.Sealer, raw) // the body may have a key
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.propose(c, sum, &fsmpb.Command{Op: &fsmpb.Command_PutIssuer{PutIssuer: put}})
+	r, err := s.node.Propose(c, sum, &fsmpb.Command{Op: &fsmpb.Command_PutIssuer{PutIssuer: put}})
 	if err != nil {
 		return nil, err
 	}
-	return &answer{status: statusOf(r), body: wire.IssuerWritten{Name: name, Tenant: tenant, Index: r.GetIndex(), Unchanged: r.GetUnchanged()}}, nil
+	return &rest.Response{Status: rest.WriteStatus(r), Body: wire.IssuerWritten{Name: name, Tenant: tenant, Index: r.GetIndex(), Unchanged: r.GetUnchanged()}}, nil
 }
 
-// issuer converts the body of a PUT, but for what is encrypted.
-func (d decoder) issuer(in *wire.IssuerPut, allowed []string) *fsmpb.IssuerSpec {
+// DecodeIssuer validates and converts the body of a PUT of an issuer. The result lacks the
+// encrypted fields.
+func (s *Service) DecodeIssuer(d *decode.Decoder, in *wire.IssuerPut) *fsmpb.IssuerSpec {
 	if in.Local != nil {
-		return d.localIssuer(in)
+		return decodeLocalIssuer(d, in)
 	}
-	directory := in.Directory
+	directory, allowed := in.Directory, s.deps.Directories
 	if directory == "" && len(allowed) > 0 {
 		directory = allowed[0]
 	}
 	spec := &fsmpb.IssuerSpec{
-		Directory: d.Text("directory", directory, maxURLBytes),
-		Email:     d.Text("email", in.Email, maxEmailBytes), Ca: d.Text("ca", in.CA, maxCABytes),
+		Directory: d.Text("directory", directory, decode.MaxURLBytes),
+		Email:     d.Text("email", in.Email, maxEmailBytes), Ca: d.Text("ca", in.CA, decode.MaxCABytes),
 	}
 	if !fsm.AllowsDirectory(allowed, spec.Directory) {
 		d.Fail(wire.CodeInvalid, "directory", "this ACME directory is not allowed (allowed: %s); to allow it, add it to the control plane's --acme-directories setting", cmp.Or(strings.Join(allowed, ", "), "none"))
 	}
-	d.email(in.Email)
+	CheckEmail(d, in.Email)
 	if !in.AcceptTerms {
 		d.Fail(wire.CodeInvalid, "accept_terms", "must be true: the CA only issues certificates if you accept its terms of service")
 	}
 	if in.CA != "" {
-		if err := checkCA([]byte(in.CA)); err != nil {
+		if err := decode.CheckCA([]byte(in.CA)); err != nil {
 			d.Fail(wire.CodeInvalid, "ca", "%v", err)
 		}
 	}
-	spec.Dns = d.dnsProof(in.DNS)
+	spec.Dns = decodeDNSProof(d, in.DNS)
 	if in.EAB != nil {
-		d.externalAccount(in.EAB)
+		decodeExternalAccount(d, in.EAB)
 		spec.EabKid = in.EAB.KID
 	}
 	return spec
 }
 
-// email checks the field of that name, which may be empty.
-func (d decoder) email(text string) {
+// CheckEmail records an error unless the field "email" is empty or a valid address.
+func CheckEmail(d *decode.Decoder, text string) {
 	if a, err := mail.ParseAddress(text); text != "" && (err != nil || a.Address != text) {
 		d.Fail(wire.CodeInvalid, "email", "%.100q is not a valid email address", text)
 	}
 }
 
-// externalAccount validates an external account binding and normalizes its key.
-func (d decoder) externalAccount(in *wire.ExternalAccount) {
-	if kid := d.Text("eab.kid", in.KID, maxKIDBytes); kid == "" || !printableASCII(kid) {
+// decodeExternalAccount validates an external account binding and normalizes its key.
+func decodeExternalAccount(d *decode.Decoder, in *wire.ExternalAccount) {
+	if kid := d.Text("eab.kid", in.KID, maxKIDBytes); kid == "" || !rest.IsPrintableASCII(kid) {
 		d.Fail(wire.CodeInvalid, "eab.kid", "must be the external account binding (EAB) key ID from the CA")
 	}
 	// Authorities also hand out the other alphabet, and padding.
@@ -168,27 +171,8 @@ func (d decoder) externalAccount(in *wire.ExternalAccount) {
 	}
 }
 
-// checkCA returns what is wrong with certificates in PEM.
-func checkCA(text []byte) error {
-	for n := 1; ; n++ {
-		block, rest := pem.Decode(text)
-		switch {
-		case block == nil && n == 1:
-			return fmt.Errorf("no PEM certificate found")
-		case block == nil:
-			return nil
-		case block.Type != "CERTIFICATE":
-			return fmt.Errorf("PEM block %d has type %.40q, not CERTIFICATE", n, block.Type)
-		}
-		if _, err := x509.ParseCertificate(block.Bytes); err != nil {
-			return fmt.Errorf("cannot parse certificate %d: %w", n, err)
-		}
-		text = rest
-	}
-}
-
 // sealPasswords encrypts the key of an external account and the password for the DNS into the spec.
-func (s *Server) sealPasswords(tenant, issuer string, in *wire.IssuerPut, old, spec *fsmpb.IssuerSpec) (err error) {
+func (s *Service) sealPasswords(tenant, issuer string, in *wire.IssuerPut, old, spec *fsmpb.IssuerSpec) (err error) {
 	if in.EAB != nil {
 		same := old.GetEabKid() == spec.EabKid
 		if spec.Sealed, spec.KeyId, err = s.sealAnew(tenant, fsm.SealedIssuer(issuer), "eab.key", in.EAB.Key, old, same); err != nil {
@@ -204,26 +188,26 @@ func (s *Server) sealPasswords(tenant, issuer string, in *wire.IssuerPut, old, s
 
 // sealAnew encrypts the password that stands at a path of a body. Without one, the old one stays if it is for the same account. A
 // password that stays is not encrypted anew, so that nothing differs.
-func (s *Server) sealAnew(tenant, name, path, password string, old interface {
+func (s *Service) sealAnew(tenant, name, path, password string, old interface {
 	GetSealed() []byte
 	GetKeyId() string
 }, same bool,
 ) (sealed []byte, keyID string, err error) {
 	if same && len(old.GetSealed()) > 0 {
-		had, err := s.deps.Secrets.Open(tenant, name, old.GetKeyId(), old.GetSealed())
+		had, err := s.deps.Sealer.Open(tenant, name, old.GetKeyId(), old.GetSealed())
 		if password == "" || err == nil && string(had) == password {
 			return old.GetSealed(), old.GetKeyId(), nil
 		}
 	}
 	if password == "" {
-		return nil, "", refuseAll([]wire.FieldError{{Path: path, Detail: "a value is required, unless one is already stored for the same account", Code: wire.CodeInvalid}})
+		return nil, "", problem.InvalidBody([]wire.FieldError{{Path: path, Detail: "a value is required, unless one is already stored for the same account", Code: wire.CodeInvalid}})
 	}
-	sealed, keyID = s.deps.Secrets.Seal(tenant, name, []byte(password))
+	sealed, keyID = s.deps.Sealer.Seal(tenant, name, []byte(password))
 	return sealed, keyID, nil
 }
 
 // newAccount returns the command that gives a tenant a new key for authorities.
-func (s *Server) newAccount(tenant, replaces string) (*fsmpb.PutAccount, error) {
+func (s *Service) newAccount(tenant, replaces string) (*fsmpb.PutAccount, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, fmt.Errorf("generate an account key: %w", err)
@@ -238,25 +222,25 @@ func (s *Server) newAccount(tenant, replaces string) (*fsmpb.PutAccount, error) 
 		return nil, fmt.Errorf("account key: %w", err)
 	}
 	command := &fsmpb.PutAccount{Tenant: tenant, Thumbprint: thumbprint, Replaces: replaces}
-	command.Sealed, command.KeyId = s.deps.Secrets.Seal(tenant, fsm.SealedAccount, plain)
+	command.Sealed, command.KeyId = s.deps.Sealer.Seal(tenant, fsm.SealedAccount, plain)
 	return command, nil
 }
 
-// makeAccount gives a tenant its first key, unless another request does it at the same time.
-func (s *Server) makeAccount(c *call, tenant string) error {
+// EnsureAccount gives a tenant its first ACME account key, unless a concurrent request does so.
+func (s *Service) EnsureAccount(c *rest.Call, tenant string) error {
 	command, err := s.newAccount(tenant, "")
 	if err != nil {
 		return err
 	}
-	_, err = s.send(c, &fsmpb.Command{Op: &fsmpb.Command_PutAccount{PutAccount: command}})
+	_, err = s.node.Send(c, &fsmpb.Command{Op: &fsmpb.Command_PutAccount{PutAccount: command}})
 	if fsm.CodeOf(err) == fsm.CodeRevisionConflict {
 		return nil
 	}
 	return err
 }
 
-func (s *Server) deleteIssuer(c *call) (*answer, error) {
-	return s.delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteIssuer{
-		DeleteIssuer: &fsmpb.DeleteIssuer{Tenant: c.param("tenant"), Name: c.param("issuer")},
+func (s *Service) deleteIssuer(c *rest.Call) (*rest.Response, error) {
+	return s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteIssuer{
+		DeleteIssuer: &fsmpb.DeleteIssuer{Tenant: c.Param("tenant"), Name: c.Param("issuer")},
 	}})
 }

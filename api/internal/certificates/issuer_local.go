@@ -1,4 +1,4 @@
-package api
+package certificates
 
 import (
 	"crypto/x509"
@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -38,8 +40,8 @@ func LocalCAExpiry(ca *fsmpb.LocalCA, now time.Time) (expires time.Time, soon bo
 	return root.NotAfter, root.NotAfter.Sub(now) <= pki.LocalCertificateLife
 }
 
-// localIssuer converts the body of a PUT of a local CA. The result has only the domains.
-func (d decoder) localIssuer(in *wire.IssuerPut) *fsmpb.IssuerSpec {
+// decodeLocalIssuer converts the body of a PUT of a local CA. The result has only the domains.
+func decodeLocalIssuer(d *decode.Decoder, in *wire.IssuerPut) *fsmpb.IssuerSpec {
 	for _, field := range []struct {
 		path string
 		set  bool
@@ -63,13 +65,13 @@ func (d decoder) localIssuer(in *wire.IssuerPut) *fsmpb.IssuerSpec {
 		}
 		domains = append(domains, domain)
 	}
-	return &fsmpb.IssuerSpec{Local: &fsmpb.LocalCA{Domains: sortedSet(domains)}}
+	return &fsmpb.IssuerSpec{Local: &fsmpb.LocalCA{Domains: rest.SortedSet(domains)}}
 }
 
 // generateLocalCA adds the certificates and the encrypted key to a command. Apply discards them if the
 // CA exists, so neither a repeated nor a concurrent request replaces a root that clients trust.
-func (s *Server) generateLocalCA(c *call, put *fsmpb.PutIssuer) error {
-	if err := s.needLevel(c, &fsmpb.Command{Op: &fsmpb.Command_PutIssuer{PutIssuer: put}}); err != nil {
+func (s *Service) generateLocalCA(c *rest.Call, put *fsmpb.PutIssuer) error {
+	if err := s.node.RequireLevelFor(c, &fsmpb.Command{Op: &fsmpb.Command_PutIssuer{PutIssuer: put}}); err != nil {
 		return err
 	}
 	spec := put.Spec
@@ -79,7 +81,7 @@ func (s *Server) generateLocalCA(c *call, put *fsmpb.PutIssuer) error {
 	}
 	defer clear(ca.Key)
 	spec.Local.Root, spec.Local.Intermediate = ca.Root, ca.Intermediate
-	spec.Sealed, spec.KeyId = s.deps.Secrets.Seal(put.Tenant, fsm.SealedIssuer(put.Name), ca.Key)
+	spec.Sealed, spec.KeyId = s.deps.Sealer.Seal(put.Tenant, fsm.SealedIssuer(put.Name), ca.Key)
 	return nil
 }
 
@@ -109,7 +111,7 @@ func defaultIssuer(st *fsm.State, tenant string, dnsNames ...string) (string, er
 	case 1:
 		return covering[0], nil
 	default:
-		return "", refuseAll([]wire.FieldError{{Path: "issuer", Code: wire.CodeInvalid, Detail: site.LocalTie(dnsNames[0], covering)}})
+		return "", problem.InvalidBody([]wire.FieldError{{Path: "issuer", Code: wire.CodeInvalid, Detail: site.LocalTie(dnsNames[0], covering)}})
 	}
 }
 
@@ -126,8 +128,8 @@ func impliedIssuer(st *fsm.State, tenant, name string, dnsNames []string) (strin
 	return onlyIssuer(st, tenant, dnsNames[0])
 }
 
-// issuerToName returns the issuer of a site's certificate, or "" if it is the default for that host.
-func issuerToName(st *fsm.State, tenant, host string) string {
+// ExplicitIssuer returns the issuer of a site's certificate, or "" if it is the default for that host.
+func ExplicitIssuer(st *fsm.State, tenant, host string) string {
 	certificate, _ := st.Certificate(tenant, host)
 	issuer := certificate.GetSpec().GetIssuer()
 	if usual, _ := defaultIssuer(st, tenant, host); usual == issuer {
@@ -136,8 +138,8 @@ func issuerToName(st *fsm.State, tenant, host string) string {
 	return issuer
 }
 
-// checkLocalCertificate refuses a certificate that its issuer, if that is a local CA, cannot issue.
-func checkLocalCertificate(st *fsm.State, tenant string, spec *fsmpb.CertificateSpec) error {
+// CheckLocalCertificate refuses a certificate that its issuer, if that is a local CA, cannot issue.
+func CheckLocalCertificate(st *fsm.State, tenant string, spec *fsmpb.CertificateSpec) error {
 	local := localIssuers(st, tenant)
 	var errs []wire.FieldError
 	for i, name := range spec.GetNames() {
@@ -149,7 +151,7 @@ func checkLocalCertificate(st *fsm.State, tenant string, spec *fsmpb.Certificate
 		errs = append(errs, wire.FieldError{Path: "profile", Code: wire.CodeInvalid, Detail: "must be empty, because a local CA has no profiles"})
 	}
 	if errs != nil {
-		return refuseAll(errs)
+		return problem.InvalidBody(errs)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package api
+package certificates
 
 import (
 	"bytes"
@@ -10,6 +10,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
+	"github.com/org/envoy-control-plane/api/internal/seal"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -29,18 +32,18 @@ type rotation struct {
 // so that a failure leaves the tenant with a working account. It then stores the key, updates the
 // challenge routes and deactivates the old accounts. Once it has begun, it continues even if the
 // client disconnects.
-func (s *Server) rotateAccount(c *call) (*answer, error) {
-	st, err := s.confirmed(c.ctx)
+func (s *Service) rotateAccount(c *rest.Call) (*rest.Response, error) {
+	st, err := s.node.ConfirmedState(c.Ctx)
 	if err != nil {
 		return nil, err
 	}
-	tenant := c.param("tenant")
-	if _, err := tenantOf(c, st); err != nil {
+	tenant := c.Param("tenant")
+	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, err
 	}
 	old, ok := st.Account(tenant)
 	if !ok {
-		return nil, refuse(wire.CodeIssuerNotFound, "tenant %q has no ACME account key yet; the key is created with the first issuer", tenant)
+		return nil, problem.New(wire.CodeIssuerNotFound, "tenant %q has no ACME account key yet; the key is created with the first issuer", tenant)
 	}
 	in, err := s.rotationOf(c, st)
 	if err != nil {
@@ -51,24 +54,24 @@ func (s *Server) rotateAccount(c *call) (*answer, error) {
 		return nil, err
 	}
 	command := &fsmpb.Command{Op: &fsmpb.Command_PutAccount{PutAccount: key}}
-	if command.Idempotency, err = c.idempotency(in.sum); err != nil {
+	if command.Idempotency, err = c.IdempotencyKey(in.sum); err != nil {
 		return nil, err
 	}
 	// Registering uses up a single-use binding, so skip it for a replay or a write that would fail.
-	_, tried, err := s.tryOut(c, command)
+	_, tried, err := s.node.DryRun(c, command)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), s.cfg.RequestLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Ctx), s.node.RequestLimit)
 	defer cancel()
-	c.ctx = ctx
+	c.Ctx = ctx
 	out := wire.KeyRotated{Fleets: []wire.RouteRevision{}}
 	if !tried.GetReplayed() {
 		if out.Warnings, err = s.registerAccounts(c, st, in, key); err != nil {
 			return nil, err
 		}
 	}
-	r, err := s.send(c, command)
+	r, err := s.node.Send(c, command)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +79,7 @@ func (s *Server) rotateAccount(c *call) (*answer, error) {
 		out.Warnings = slices.Concat(out.Warnings, s.storeBinding(c, in.rebound),
 			s.replaceThumbprint(c, tenant, old.GetThumbprint(), key.Thumbprint), s.closeAccounts(ctx, st, old))
 	}
-	st = s.since(c, &fsmpb.Result{Index: c.index})
+	st = s.node.StateAfter(c, &fsmpb.Result{Index: c.Index})
 	account, _ := st.Account(tenant)
 	out.Index, out.Thumbprint = r.GetIndex(), account.GetThumbprint()
 	for f := range st.Fleets(tenant, "") {
@@ -84,26 +87,26 @@ func (s *Server) rotateAccount(c *call) (*answer, error) {
 			out.Fleets = append(out.Fleets, wire.RouteRevision{Fleet: f.GetName(), Revision: f.GetRevision()})
 		}
 	}
-	return &answer{body: out}, nil
+	return &rest.Response{Body: out}, nil
 }
 
 // rotationOf reads a request. The issuer is a query parameter because older nodes ignore the body:
 // they must reject a request with a binding, not rotate without it. Without that parameter the body
 // is still ignored, since released clients send an empty one without a Content-Type.
-func (s *Server) rotationOf(c *call, st *fsm.State) (out rotation, err error) {
-	tenant, name := c.param("tenant"), c.query.Get("issuer")
-	if out.force, err = c.flag("force"); err != nil || name == "" {
+func (s *Service) rotationOf(c *rest.Call, st *fsm.State) (out rotation, err error) {
+	tenant, name := c.Param("tenant"), c.Query.Get("issuer")
+	if out.force, err = c.QueryBool("force"); err != nil || name == "" {
 		return out, err
 	}
-	raw, err := c.body()
+	raw, err := c.Body()
 	if err != nil {
-		return out, withoutText(err)
+		return out, rest.RedactSyntaxError(err)
 	}
 	var in wire.KeyRotation
-	d := decodeBody(raw, &in)
+	d := rest.DecodeBody(raw, &in)
 	if in.EAB == nil {
 		d.Fail(wire.CodeInvalid, "eab", "a value is required when the \"issuer\" query parameter is set")
-	} else if d.externalAccount(in.EAB); in.EAB.Key == "" {
+	} else if decodeExternalAccount(d, in.EAB); in.EAB.Key == "" {
 		d.Fail(wire.CodeInvalid, "eab.key", "a value is required")
 	}
 	if err := d.Err(); err != nil {
@@ -111,16 +114,16 @@ func (s *Server) rotationOf(c *call, st *fsm.State) (out rotation, err error) {
 	}
 	issuer, ok := st.Issuer(tenant, name)
 	if !ok {
-		return out, refuse(wire.CodeIssuerNotFound, "tenant %q has no issuer %q", tenant, name)
+		return out, problem.New(wire.CodeIssuerNotFound, "tenant %q has no issuer %q", tenant, name)
 	}
 	if issuer.GetSpec().GetLocal() != nil {
-		return out, refuseParameter("issuer", "%q is a local CA, which has no external account binding", name)
+		return out, problem.InvalidParameter("issuer", "%q is a local CA, which has no external account binding", name)
 	}
 	out.rebound = proto.CloneOf(issuer)
 	spec := out.rebound.Spec
 	spec.EabKid = in.EAB.KID
-	spec.Sealed, spec.KeyId = s.deps.Secrets.Seal(tenant, fsm.SealedIssuer(name), []byte(in.EAB.Key))
-	out.sum, err = s.keyedSum(raw)
+	spec.Sealed, spec.KeyId = s.deps.Sealer.Seal(tenant, fsm.SealedIssuer(name), []byte(in.EAB.Key))
+	out.sum, err = seal.BodyDigest(s.deps.Sealer, raw)
 	return out, err
 }
 
@@ -151,15 +154,15 @@ func issuersByCA(st *fsm.State, tenant string, rebound *fsmpb.Issuer) (groups []
 
 // registerAccounts registers a new key with the CAs of all issuers. A failure is an error, or with
 // force a warning.
-func (s *Server) registerAccounts(c *call, st *fsm.State, in rotation, key *fsmpb.PutAccount) ([]wire.FieldError, error) {
+func (s *Service) registerAccounts(c *rest.Call, st *fsm.State, in rotation, key *fsmpb.PutAccount) ([]wire.FieldError, error) {
 	if mode := st.ReadOnly(); mode != nil {
 		return nil, fsm.Refusal(fsm.CodeReadOnly, "%s", fsm.ReadOnlyReason(mode))
 	}
 	if s.deps.RegisterAccount == nil {
 		return nil, nil
 	}
-	c.endTurn()
-	ctx, cancel := context.WithTimeout(c.ctx, s.cfg.RequestLimit/3) // leave time for the remaining steps
+	c.EndTurn()
+	ctx, cancel := context.WithTimeout(c.Ctx, s.node.RequestLimit/3) // leave time for the remaining steps
 	defer cancel()
 	account := &fsmpb.Account{Tenant: key.Tenant, Sealed: key.Sealed, KeyId: key.KeyId, Thumbprint: key.Thumbprint}
 	var warnings []wire.FieldError
@@ -182,7 +185,7 @@ func (s *Server) registerAccounts(c *call, st *fsm.State, in rotation, key *fsmp
 			advice = "If the issuer's external account binding is single-use, pass a new one (--eab-kid and --eab-key-file)."
 		}
 		if !in.force {
-			return nil, refuse(wire.CodeRegistrationFailed,
+			return nil, problem.New(wire.CodeRegistrationFailed,
 				"%s, so nothing was changed. %s%s If the key was stolen, rotate it anyway with --force", failure, advice, used)
 		}
 		warnings = append(warnings, wire.FieldError{Detail: failure + ", so its renewals may fail. " + advice})
@@ -192,7 +195,7 @@ func (s *Server) registerAccounts(c *call, st *fsm.State, in rotation, key *fsmp
 
 // registerWithAny registers a key through the first of a CA's issuers that works, and returns that
 // issuer. If none works, it returns the first issuer and its error.
-func (s *Server) registerWithAny(ctx context.Context, issuers []*fsmpb.Issuer, key *fsmpb.Account) (*fsmpb.Issuer, error) {
+func (s *Service) registerWithAny(ctx context.Context, issuers []*fsmpb.Issuer, key *fsmpb.Account) (*fsmpb.Issuer, error) {
 	var first error
 	for _, issuer := range issuers {
 		err := s.deps.RegisterAccount(ctx, issuer, key)
@@ -205,28 +208,28 @@ func (s *Server) registerWithAny(ctx context.Context, issuers []*fsmpb.Issuer, k
 }
 
 // storeBinding stores an issuer's new external account binding. It returns a warning if it cannot.
-func (s *Server) storeBinding(c *call, rebound *fsmpb.Issuer) []wire.FieldError {
+func (s *Service) storeBinding(c *rest.Call, rebound *fsmpb.Issuer) []wire.FieldError {
 	// The issuer may have been changed or deleted while the CAs were being contacted.
-	now, ok := s.deps.Cluster.State().Issuer(rebound.GetTenant(), rebound.GetName())
+	now, ok := s.node.State().Issuer(rebound.GetTenant(), rebound.GetName())
 	if rebound == nil || !ok {
 		return nil
 	}
 	spec := proto.CloneOf(now.Spec)
 	spec.EabKid, spec.Sealed, spec.KeyId = rebound.Spec.EabKid, rebound.Spec.Sealed, rebound.Spec.KeyId
 	command := &fsmpb.PutIssuer{Tenant: now.Tenant, Name: now.Name, Spec: spec}
-	if _, err := s.send(c, &fsmpb.Command{Op: &fsmpb.Command_PutIssuer{PutIssuer: command}}); err != nil {
+	if _, err := s.node.Send(c, &fsmpb.Command{Op: &fsmpb.Command_PutIssuer{PutIssuer: command}}); err != nil {
 		return []wire.FieldError{{Detail: fmt.Sprintf(
-			"issuer %q still has its old external account binding (%s); set the new one with ecpctl issuers put", now.Name, problemOf(err).Detail)}}
+			"issuer %q still has its old external account binding (%s); set the new one with ecpctl issuers put", now.Name, problem.From(err).Detail)}}
 	}
 	return nil
 }
 
 // closeAccounts closes a tenant's old account at the authorities of its issuers. It returns those that have not done it.
-func (s *Server) closeAccounts(ctx context.Context, st *fsm.State, old *fsmpb.Account) (failed []wire.FieldError) {
+func (s *Service) closeAccounts(ctx context.Context, st *fsm.State, old *fsmpb.Account) (failed []wire.FieldError) {
 	if s.deps.CloseAccount == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestLimit/2) // so that there is an answer
+	ctx, cancel := context.WithTimeout(ctx, s.node.RequestLimit/2) // so that there is an answer
 	defer cancel()
 	closed := map[string]bool{}
 	for _, issuer := range acmeIssuers(st, old.GetTenant()) {
@@ -247,20 +250,20 @@ func (s *Server) closeAccounts(ctx context.Context, st *fsm.State, old *fsmpb.Ac
 
 // replaceThumbprint makes a revision of each fleet whose route has the old thumbprint. It returns the fleets where that
 // has failed.
-func (s *Server) replaceThumbprint(c *call, tenant, old, now string) (failed []wire.FieldError) {
-	for f := range s.deps.Cluster.State().Fleets(tenant, "") {
+func (s *Service) replaceThumbprint(c *rest.Call, tenant, old, now string) (failed []wire.FieldError) {
+	for f := range s.node.State().Fleets(tenant, "") {
 		if err := s.replaceIn(c, tenant, f.GetName(), old, now); err != nil {
 			failed = append(failed, wire.FieldError{Detail: fmt.Sprintf(
-				"fleet %s still has the old HTTP-01 challenge route (%s); run: ecpctl certificates route --fleet %[1]s --apply", f.GetName(), problemOf(err).Detail)})
+				"fleet %s still has the old HTTP-01 challenge route (%s); run: ecpctl certificates route --fleet %[1]s --apply", f.GetName(), problem.From(err).Detail)})
 		}
 	}
 	return failed
 }
 
 // replaceIn replaces a thumbprint in a fleet's resources. It retries if the fleet changes meanwhile.
-func (s *Server) replaceIn(c *call, tenant, fleet, old, now string) error {
+func (s *Service) replaceIn(c *rest.Call, tenant, fleet, old, now string) error {
 	for {
-		rev, ok := s.deps.Cluster.State().Revision(tenant, fleet, 0)
+		rev, ok := s.node.State().Revision(tenant, fleet, 0)
 		if !ok {
 			return nil
 		}
@@ -286,11 +289,11 @@ func (s *Server) replaceIn(c *call, tenant, fleet, old, now string) error {
 		if change.Upsert == nil {
 			return nil
 		}
-		_, err := s.send(c, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}})
+		_, err := s.node.Send(c, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}})
 		if fsm.CodeOf(err) != fsm.CodeRevisionConflict {
 			return err
 		}
-		if _, err := s.confirmed(c.ctx); err != nil {
+		if _, err := s.node.ConfirmedState(c.Ctx); err != nil {
 			return err
 		}
 	}

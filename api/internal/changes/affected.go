@@ -1,8 +1,9 @@
-package api
+package changes
 
 import (
 	"slices"
 
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -40,7 +41,7 @@ func affected(st *fsm.State, tenant, fleet string, r *fsmpb.Result) *wire.Affect
 		if len(p.GetStreams()) == 0 {
 			continue
 		}
-		if a.Connected++; len(a.Proxies) < maxNamed {
+		if a.Connected++; len(a.Proxies) < rest.MaxListed {
 			a.Proxies = append(a.Proxies, p.GetId())
 		}
 	}

@@ -1,10 +1,15 @@
-package api
+package changes
 
 import (
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/org/envoy-control-plane/api/internal/endpoints"
+	"github.com/org/envoy-control-plane/api/internal/fleets"
+	"github.com/org/envoy-control-plane/api/internal/pipeline"
+	"github.com/org/envoy-control-plane/api/internal/rest"
+	"github.com/org/envoy-control-plane/api/internal/secrets"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -12,29 +17,29 @@ import (
 
 // previewBundle responds with what a bundle would change. It works at every feature level, so that
 // a client can check a whole bundle before it falls back to writing the parts separately.
-func (s *Server) previewBundle(c *call, b *bundle, in submission) (*answer, error) {
-	content, err := c.flag("content")
+func (s *Service) previewBundle(c *rest.Call, b *Bundle, in pipeline.Submission) (*rest.Response, error) {
+	content, err := c.QueryBool("content")
 	if err != nil {
 		return nil, err
 	}
-	for _, command := range partsOf(in.command) {
-		if err := s.needLevel(c, command); err != nil {
+	for _, command := range pipeline.PartsOf(in.Command) {
+		if err := s.node.RequireLevelFor(c, command); err != nil {
 			return nil, err
 		}
 	}
-	in.dryRun = true
-	o, err := s.submit(c, in)
+	in.DryRun = true
+	o, err := s.deps.Pipeline.Submit(c, in)
 	if err != nil {
 		return nil, err
 	}
-	out := c.appliedJSON(b, o.after, o, o.before.Index())
-	if b.change != nil {
-		if out.Change, err = s.wouldChange(c, b.fleet, b.change, o, content); err != nil {
+	out := appliedJSON(c, b, o.After, o, o.Before.Index())
+	if b.Change != nil {
+		if out.Change, err = s.DryRunResponse(c, b.Fleet, b.Change, o, content); err != nil {
 			return nil, err
 		}
 	}
-	out.LiveChanges, err = s.liveChanges(c, b, o.before, out, content)
-	return &answer{body: out}, err
+	out.LiveChanges, err = s.liveChanges(c, b, o.Before, out, content)
+	return &rest.Response{Body: out}, err
 }
 
 // changeResult returns the result of a change, which is the whole command or the last part of a batch.
@@ -51,13 +56,13 @@ func changeResult(whole *fsmpb.Result) *fsmpb.Result {
 
 // appliedJSON returns the response to a bundle, without the part for its change. after is the state
 // with the bundle.
-func (c *call) appliedJSON(b *bundle, after *fsm.State, o *outcome, index uint64) *wire.Applied {
-	r, dry := o.result, o.dryRun
+func appliedJSON(c *rest.Call, b *Bundle, after *fsm.State, o *pipeline.Outcome, index uint64) *wire.Applied {
+	r, dry := o.Result, o.DryRun
 	out := &wire.Applied{Index: index, DryRun: dry, FleetCreated: r.GetCreated(), SecretsSkipped: b.skipped}
-	write := func(i int) *liveWrite {
+	write := func(i int) *pipeline.LiveWrite {
 		part := r.GetParts()[i]
 		result := &fsmpb.Result{Index: index, Unchanged: part.GetUnchanged(), Warnings: part.GetWarnings()}
-		return &liveWrite{result: result, dry: dry, state: func() *fsm.State { return after }}
+		return &pipeline.LiveWrite{Result: result, DryRun: dry, State: func() *fsm.State { return after }}
 	}
 	version := func(unchanged bool, hash []byte) string {
 		if dry || unchanged {
@@ -66,29 +71,29 @@ func (c *call) appliedJSON(b *bundle, after *fsm.State, o *outcome, index uint64
 		return fsm.Version(index, hash)
 	}
 	for i, x := range b.secrets {
-		written := c.secretWritten(write(i), x.command, x.warnings)
+		written := secrets.WriteResponse(c, write(i), x.command, x.warnings)
 		written.Version = version(written.Unchanged, x.command.Hash)
-		written.Notices = append(x.notices, c.awaitedBy(after, x.command)...)
+		written.Notices = append(x.notices, secrets.WaitingFleetNotices(c, after, x.command)...)
 		out.Secrets = append(out.Secrets, written)
 	}
 	for i, e := range b.endpoints {
-		written := c.endpointsWritten(write(len(b.secrets)+i), e.command, e.warnings)
+		written := endpoints.WriteResponse(c, write(len(b.secrets)+i), e.command, e.warnings)
 		written.Version = version(written.Unchanged, e.command.Hash)
 		written.Notices = append(written.Notices, e.notices...)
-		if b.change != nil && len(written.Warnings) > 0 {
-			excuseNewClusters(&written, b.fleet, changeResult(r))
+		if b.Change != nil && len(written.Warnings) > 0 {
+			excuseNewClusters(&written, b.Fleet, changeResult(r))
 		}
 		out.Endpoints = append(out.Endpoints, written)
 	}
-	if b.fleet != "" {
-		c.noteSharing(after, b.fleet, out)
+	if b.Fleet != "" {
+		noteSharing(c, after, b.Fleet, out)
 	}
 	switch {
-	case b.change != nil: // the change has the findings
+	case b.Change != nil: // the change has the findings
 	case len(out.Endpoints) > 0:
-		out.Endpoints[0].Notices = append(out.Endpoints[0].Notices, o.findings...)
+		out.Endpoints[0].Notices = append(out.Endpoints[0].Notices, o.Findings...)
 	case len(out.Secrets) > 0:
-		out.Secrets[0].Notices = append(out.Secrets[0].Notices, o.findings...)
+		out.Secrets[0].Notices = append(out.Secrets[0].Notices, o.Findings...)
 	}
 	return out
 }
@@ -97,10 +102,10 @@ func (c *call) appliedJSON(b *bundle, after *fsm.State, o *outcome, index uint64
 // same bundle adds. These lose nothing, and --strict must accept a placeholder for a new service.
 func excuseNewClusters(w *wire.EndpointsWritten, fleet string, change *fsmpb.Result) {
 	for _, ch := range change.GetChanged() {
-		if opJSON(ch.GetOp()) != wire.OpAdded || ch.GetTypeUrl() != fsm.TypeCluster {
+		if fleets.OpJSON(ch.GetOp()) != wire.OpAdded || ch.GetTypeUrl() != fsm.TypeCluster {
 			continue
 		}
-		if i := slices.Index(w.Warnings, noEndpointsLeft(ch.GetName(), fleet)); i >= 0 {
+		if i := slices.Index(w.Warnings, endpoints.NoEndpointsWarning(ch.GetName(), fleet)); i >= 0 {
 			w.Notices = append(w.Notices, w.Warnings[i])
 			w.Warnings = slices.Delete(w.Warnings, i, i+1)
 		}
@@ -108,8 +113,8 @@ func excuseNewClusters(w *wire.EndpointsWritten, fleet string, change *fsmpb.Res
 }
 
 // noteSharing adds a notice to the changed endpoints and secrets that other fleets use.
-func (c *call) noteSharing(st *fsm.State, fleet string, out *wire.Applied) {
-	var services, secrets []string
+func noteSharing(c *rest.Call, st *fsm.State, fleet string, out *wire.Applied) {
+	var services, secretNames []string
 	for _, e := range out.Endpoints {
 		if !e.Unchanged {
 			services = append(services, e.Service)
@@ -117,32 +122,32 @@ func (c *call) noteSharing(st *fsm.State, fleet string, out *wire.Applied) {
 	}
 	for _, x := range out.Secrets {
 		if !x.Unchanged {
-			secrets = append(secrets, x.Name)
+			secretNames = append(secretNames, x.Name)
 		}
 	}
-	tenant := c.param("tenant")
+	tenant := c.Param("tenant")
 	users := st.FleetsUsing(tenant, fsmpb.Reference_ENDPOINTS, services)
 	for i, e := range out.Endpoints {
 		others := slices.DeleteFunc(users[e.Service], func(f string) bool { return f == fleet })
-		out.Endpoints[i].Notices = append(e.Notices, c.sharingNotice("endpoints", e.Service, others)...)
+		out.Endpoints[i].Notices = append(e.Notices, sharingNotice(c, "endpoints", e.Service, others)...)
 	}
-	users = st.FleetsUsing(tenant, fsmpb.Reference_SECRET, secrets)
+	users = st.FleetsUsing(tenant, fsmpb.Reference_SECRET, secretNames)
 	for i, x := range out.Secrets {
 		row, _ := st.Secret(tenant, x.Name)
 		others := slices.DeleteFunc(users[x.Name], func(f string) bool { return f == fleet || !fsm.Serves(row, f) })
-		out.Secrets[i].Notices = append(x.Notices, c.sharingNotice("secret", x.Name, others)...)
+		out.Secrets[i].Notices = append(x.Notices, sharingNotice(c, "secret", x.Name, others)...)
 	}
 }
 
 // sharingNotice returns a notice that a write also affects other fleets, or nil if there are none.
 // It names only the fleets that the caller may see.
-func (c *call) sharingNotice(kind, name string, fleets []string) []wire.FieldError {
-	if len(fleets) == 0 {
+func sharingNotice(c *rest.Call, kind, name string, others []string) []wire.FieldError {
+	if len(others) == 0 {
 		return nil
 	}
 	var named []string
-	for _, f := range fleets {
-		if len(named) < maxNamed && c.principal.Has(viewer, c.param("tenant"), f) {
+	for _, f := range others {
+		if len(named) < rest.MaxListed && c.Principal.Has(rest.Viewer, c.Param("tenant"), f) {
 			named = append(named, f)
 		}
 	}
@@ -150,7 +155,7 @@ func (c *call) sharingNotice(kind, name string, fleets []string) []wire.FieldErr
 	switch {
 	case len(named) == 0:
 		who = "other fleets"
-	case len(named) < len(fleets):
+	case len(named) < len(others):
 		who += " and others"
 	case len(named) == 1:
 		who = "fleet " + named[0]
@@ -162,10 +167,10 @@ func (c *call) sharingNotice(kind, name string, fleets []string) []wire.FieldErr
 
 // liveChanges lists the endpoints and secrets that a dry run has changed. With content, endpoints
 // include their messages, up to wire.MaxPageBytes.
-func (s *Server) liveChanges(c *call, b *bundle, before *fsm.State, done *wire.Applied, content bool) (out []wire.Change, err error) {
+func (s *Service) liveChanges(c *rest.Call, b *Bundle, before *fsm.State, done *wire.Applied, content bool) (out []wire.Change, err error) {
 	op := map[bool]string{false: wire.OpAdded, true: wire.OpUpdated}
 	for _, x := range done.Secrets {
-		if _, exists := before.Secret(b.tenant, x.Name); !x.Unchanged {
+		if _, exists := before.Secret(b.Tenant, x.Name); !x.Unchanged {
 			out = append(out, wire.Change{Op: op[exists], Type: fsm.ShortType(fsm.TypeSecret), Name: x.Name})
 		}
 	}
@@ -174,13 +179,13 @@ func (s *Server) liveChanges(c *call, b *bundle, before *fsm.State, done *wire.A
 		if e.Unchanged {
 			continue
 		}
-		row, _ := before.Endpoints(b.tenant, e.Service)
+		row, _ := before.Endpoints(b.Tenant, e.Service)
 		old := fsm.WrittenByHand(row)
 		change := wire.Change{Op: op[old != nil], Type: fsm.ShortType(fsm.TypeEndpoints), Name: e.Service}
 		if change.Omitted = size > wire.MaxPageBytes; content && !change.Omitted {
 			message := func(body []byte) ([]byte, error) {
-				c.chargeMessage(body)
-				return s.message(&fsmpb.Resource{TypeUrl: fsm.TypeEndpoints, Name: e.Service, Body: body})
+				c.ChargeMessage(body)
+				return rest.MessageJSON(s.deps.Resources, &fsmpb.Resource{TypeUrl: fsm.TypeEndpoints, Name: e.Service, Body: body})
 			}
 			if old != nil {
 				served, _ := fsm.ServedEndpoints(old) // endpoints kept from a source are stored unmerged
@@ -195,5 +200,5 @@ func (s *Server) liveChanges(c *call, b *bundle, before *fsm.State, done *wire.A
 		}
 		out = append(out, change)
 	}
-	return out, c.ctx.Err()
+	return out, c.Ctx.Err()
 }

@@ -1,4 +1,4 @@
-package api
+package changes
 
 import (
 	"cmp"
@@ -8,6 +8,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/api/internal/fleets"
+	"github.com/org/envoy-control-plane/api/internal/pipeline"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
@@ -15,46 +19,42 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// maxNamed is the number of proxies listed by name in a response, such as those that a change has
-// not reached. The rest are only counted.
-const maxNamed = 100
-
-func (s *Server) changeFleet(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) changeFleet(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
-	force, err := c.flag("force")
+	force, err := c.QueryBool("force")
 	if err != nil {
 		return nil, err
 	}
-	command := &fsmpb.ChangeFleet{Tenant: c.param("tenant"), Fleet: c.param("fleet"), Force: force}
-	ch, err := s.decodeChangeSet(c.ctx, raw, command)
+	command := &fsmpb.ChangeFleet{Tenant: c.Param("tenant"), Fleet: c.Param("fleet"), Force: force}
+	ch, err := s.deps.Pipeline.DecodeChangeSet(c.Ctx, raw, command)
 	if ch != nil {
-		c.documents = len(ch.request.Documents)
+		c.Documents = len(ch.Request.Documents)
 	}
 	if err != nil {
 		return nil, err
 	}
 	op := &fsmpb.Command_ChangeFleet{ChangeFleet: command}
-	return s.change(c, submission{command: &fsmpb.Command{Op: op}, change: ch, raw: raw, kind: review.Edit})
+	return s.change(c, pipeline.Submission{Command: &fsmpb.Command{Op: op}, Change: ch, Raw: raw, Kind: review.Edit})
 }
 
-func (s *Server) rollbackFleet(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) rollbackFleet(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
-	force, err := c.flag("force")
+	force, err := c.QueryBool("force")
 	if err != nil {
 		return nil, err
 	}
-	to := &fsmpb.RollbackFleet{Tenant: c.param("tenant"), Fleet: c.param("fleet"), Force: force}
+	to := &fsmpb.RollbackFleet{Tenant: c.Param("tenant"), Fleet: c.Param("fleet"), Force: force}
 	if err := decodeRollback(raw, to); err != nil {
 		return nil, err
 	}
 	command := &fsmpb.Command{Op: &fsmpb.Command_RollbackFleet{RollbackFleet: to}}
-	st := s.deps.Cluster.State()
+	st := s.node.State()
 	if err := checkUndo(st, to); err != nil {
 		return nil, err
 	}
@@ -71,11 +71,11 @@ func (s *Server) rollbackFleet(c *call) (*answer, error) {
 		}
 		command.Op = &fsmpb.Command_ChangeFleet{ChangeFleet: again}
 	}
-	a, err := s.change(c, submission{command: command, raw: raw, kind: review.Rollback})
+	a, err := s.change(c, pipeline.Submission{Command: command, Raw: raw, Kind: review.Rollback})
 	if err != nil {
 		return nil, err
 	}
-	if body, ok := a.body.(*wire.Changed); ok {
+	if body, ok := a.Body.(*wire.Changed); ok {
 		s.renewAfterRollback(c, source, body)
 	}
 	return a, nil
@@ -96,7 +96,7 @@ func checkUndo(st *fsm.State, to *fsmpb.RollbackFleet) error {
 			if r.GetCause() == fsmpb.Rollout_REJECTED {
 				failure = "was part of a rejected rollout"
 			}
-			return refuse(wire.CodeRevertedBefore, "revision %d %s, and revision %d has already reverted it, so nothing "+
+			return problem.New(wire.CodeRevertedBefore, "revision %d %s, and revision %d has already reverted it, so nothing "+
 				`was changed; to restore it anyway, run "ecpctl rollback --to %d --fleet %s --tenant %s"`,
 				r.GetTo(), failure, r.GetRevertedBy(), to.GetTo(), to.GetFleet(), to.GetTenant())
 		}
@@ -107,13 +107,13 @@ func checkUndo(st *fsm.State, to *fsmpb.RollbackFleet) error {
 // decodeRollback reads the body of a rollback.
 func decodeRollback(raw []byte, to *fsmpb.RollbackFleet) error {
 	if raw == nil {
-		return refuseAll([]wire.FieldError{{Detail: "a request body is required: set \"to\" to the number of the revision to restore", Code: wire.CodeInvalid}})
+		return problem.InvalidBody([]wire.FieldError{{Detail: "a request body is required: set \"to\" to the number of the revision to restore", Code: wire.CodeInvalid}})
 	}
 	var in wire.Rollback
-	d := decodeBody(raw, &in)
+	d := rest.DecodeBody(raw, &in)
 	to.To, to.ExpectRevision = in.To, in.ExpectRevision
-	to.Message = d.Text("message", in.Message, maxMessageBytes)
-	to.Strategy = d.strategy("strategy", in.Strategy)
+	to.Message = d.Text("message", in.Message, rest.MaxMessageBytes)
+	to.Strategy = pipeline.DecodeStrategy(d, "strategy", in.Strategy)
 	if to.To == 0 && len(d.Errors) == 0 {
 		d.Fail(wire.CodeInvalid, "to", "a revision number is required")
 	}
@@ -122,20 +122,20 @@ func decodeRollback(raw []byte, to *fsmpb.RollbackFleet) error {
 
 // archivedTarget reads the target of a rollback from the archive. It returns nil if that cannot have it,
 // which leaves the refusal to Apply.
-func (s *Server) archivedTarget(c *call, st *fsm.State, to *fsmpb.RollbackFleet) (*fsm.Revision, error) {
+func (s *Service) archivedTarget(c *rest.Call, st *fsm.State, to *fsmpb.RollbackFleet) (*fsm.Revision, error) {
 	f, ok := st.Fleet(to.Tenant, to.Fleet)
 	if !ok || to.To > f.GetRevision() || s.deps.Archive == nil {
 		return nil, nil
 	}
-	past, err := s.deps.Archive.Revision(c.ctx, to.Tenant, to.Fleet, to.To)
+	past, err := s.deps.Archive.Revision(c.Ctx, to.Tenant, to.Fleet, to.To)
 	if err != nil {
-		return nil, s.archiveRefusal(c, err)
+		return nil, s.node.ArchiveError(c, err)
 	}
 	return past, nil
 }
 
 // changeBack returns the change that restores a revision which only the archive still has.
-func (s *Server) changeBack(to *fsmpb.RollbackFleet, past *fsm.Revision) (*fsmpb.ChangeFleet, error) {
+func (s *Service) changeBack(to *fsmpb.RollbackFleet, past *fsm.Revision) (*fsmpb.ChangeFleet, error) {
 	out := &fsmpb.ChangeFleet{
 		Tenant: to.Tenant, Fleet: to.Fleet, ExpectRevision: to.ExpectRevision,
 		Mode: fsmpb.ChangeFleet_REPLACE, Strategy: to.Strategy, Message: cmp.Or(to.Message, fmt.Sprintf("rollback to %d", to.To)),
@@ -143,16 +143,16 @@ func (s *Server) changeBack(to *fsmpb.RollbackFleet, past *fsm.Revision) (*fsmpb
 	}
 	size, limit := 0, wire.MaxBodyBytes
 	if past.HasDocuments() {
-		limit = maxTranslatedBytes
+		limit = pipeline.MaxTranslatedBytes
 	}
 	for _, url := range past.Types() {
 		for res := range past.Resources(url) {
 			if size += len(res.GetBody()); size > limit {
-				return nil, refuse(wire.CodeBodyTooLarge, "revision %d is larger than %d bytes, the limit for one change", to.To, limit)
+				return nil, problem.New(wire.CodeBodyTooLarge, "revision %d is larger than %d bytes, the limit for one change", to.To, limit)
 			}
 			row, err := s.withReferences(past, res)
 			if err != nil {
-				return nil, refuse(wire.CodeUnknownType, "cannot read revision %d: resource %q: %v", to.To, res.GetName(), err)
+				return nil, problem.New(wire.CodeUnknownType, "cannot read revision %d: resource %q: %v", to.To, res.GetName(), err)
 			}
 			out.Upsert = append(out.Upsert, row)
 		}
@@ -164,7 +164,7 @@ func (s *Server) changeBack(to *fsmpb.RollbackFleet, past *fsm.Revision) (*fsmpb
 
 // withReferences returns a copy of a resource in an archived revision, with the references and
 // addresses that the archive does not store.
-func (s *Server) withReferences(rev *fsm.Revision, res *fsmpb.Resource) (row *fsmpb.Resource, err error) {
+func (s *Service) withReferences(rev *fsm.Revision, res *fsmpb.Resource) (row *fsmpb.Resource, err error) {
 	row = proto.CloneOf(res)
 	if !fsm.IsServed(res.GetTypeUrl()) {
 		return row, nil
@@ -177,68 +177,68 @@ func (s *Server) withReferences(rev *fsm.Revision, res *fsmpb.Resource) (row *fs
 }
 
 // change submits a single command that creates a revision.
-func (s *Server) change(c *call, in submission) (*answer, error) {
-	dry, err := c.flag("dry_run")
+func (s *Service) change(c *rest.Call, in pipeline.Submission) (*rest.Response, error) {
+	dry, err := c.QueryBool("dry_run")
 	if err != nil {
 		return nil, err
 	}
-	content, err := c.flag("content")
+	content, err := c.QueryBool("content")
 	if err != nil {
 		return nil, err
 	}
-	create, err := c.flag("create")
+	create, err := c.QueryBool("create")
 	if err != nil {
 		return nil, err
 	}
 	switch {
 	case content && !dry:
-		return nil, refuseParameter("content", "requires dry_run=true")
+		return nil, problem.InvalidParameter("content", "requires dry_run=true")
 	case create && !dry:
-		return nil, refuseParameter("create", "requires dry_run=true")
+		return nil, problem.InvalidParameter("create", "requires dry_run=true")
 	case create:
-		in.change.create = true
+		in.Change.Create = true
 	}
-	o, err := s.submit(c, in)
+	o, err := s.deps.Pipeline.Submit(c, in)
 	if err != nil {
 		return nil, err
 	}
 	if !dry {
-		return &answer{status: statusOf(changeResult(o.result)), body: s.changed(c, s.deps.Cluster.State(), in.change, o)}, nil
+		return &rest.Response{Status: rest.WriteStatus(changeResult(o.Result)), Body: s.WriteResponse(c, s.node.State(), in.Change, o)}, nil
 	}
-	if in.command.GetControlRollout() != nil {
-		describeAbort(o.after, c.param("tenant"), c.param("fleet"), o.result)
+	if in.Command.GetControlRollout() != nil {
+		describeAbort(o.After, c.Param("tenant"), c.Param("fleet"), o.Result)
 	}
-	body, err := s.wouldChange(c, c.param("fleet"), in.change, o, content)
-	return &answer{body: body}, err
+	body, err := s.DryRunResponse(c, c.Param("fleet"), in.Change, o, content)
+	return &rest.Response{Body: body}, err
 }
 
-// changed returns the response to a command that creates a revision. after is the state with it, and ch
+// WriteResponse returns the response to a command that creates a revision. after is the state with it, and ch
 // is nil unless the command has a change set.
-func (s *Server) changed(c *call, after *fsm.State, ch *changeRequest, o *outcome) *wire.Changed {
-	r := changeResult(o.result)
+func (s *Service) WriteResponse(c *rest.Call, after *fsm.State, ch *pipeline.ChangeRequest, o *pipeline.Outcome) *wire.Changed {
+	r := changeResult(o.Result)
 	body := &wire.Changed{Revision: r.GetRevision(), Index: r.GetIndex()}
-	body.Restored, body.Reverted = r.GetRestored(), reverted(r.GetRestored(), r.GetRevertedThrough())
-	body.Changed, body.Documents = changesJSON(r.GetChanged())
-	body.Warnings, body.Notices = s.changeFindings(c.ctx, after, ch, r)
-	body.Notices = append(c.markFindings(body.Notices, o.dryRun), o.findings...)
-	body.Probed = sortedSet(o.passed)
+	body.Restored, body.Reverted = r.GetRestored(), fleets.RevertedRevisions(r.GetRestored(), r.GetRevertedThrough())
+	body.Changed, body.Documents = fleets.ChangesJSON(r.GetChanged())
+	body.Warnings, body.Notices = s.changeFindings(c.Ctx, after, ch, r)
+	body.Notices = append(pipeline.MarkFindings(c, body.Notices, o.DryRun), o.Findings...)
+	body.Probed = rest.SortedSet(o.Passed)
 	if ch == nil {
-		body.Warnings = append(body.Warnings, missingCredentials(after, c.param("tenant"), c.param("fleet"), r)...)
-		body.Warnings = append(body.Warnings, revertedAccessRules(after, c.param("tenant"), c.param("fleet"), r)...)
+		body.Warnings = append(body.Warnings, missingCredentials(after, c.Param("tenant"), c.Param("fleet"), r)...)
+		body.Warnings = append(body.Warnings, revertedAccessRules(after, c.Param("tenant"), c.Param("fleet"), r)...)
 	}
 	return body
 }
 
-// wouldChange returns the response to a dry run of a command that creates a revision.
-func (s *Server) wouldChange(c *call, fleet string, ch *changeRequest, o *outcome, content bool) (*wire.Changed, error) {
-	tenant := c.param("tenant")
-	before, after := o.before, o.after
-	body := s.changed(c, after, ch, o)
-	body.Warnings, body.Notices = c.locate(body.Warnings), c.locate(body.Notices)
-	body.DryRun, body.Index, body.Affected = true, before.Index(), affected(after, tenant, fleet, changeResult(o.result))
+// DryRunResponse returns the response to a dry run of a command that creates a revision.
+func (s *Service) DryRunResponse(c *rest.Call, fleet string, ch *pipeline.ChangeRequest, o *pipeline.Outcome, content bool) (*wire.Changed, error) {
+	tenant := c.Param("tenant")
+	before, after := o.Before, o.After
+	body := s.WriteResponse(c, after, ch, o)
+	body.Warnings, body.Notices = c.AddLineNumbers(body.Warnings), c.AddLineNumbers(body.Notices)
+	body.DryRun, body.Index, body.Affected = true, before.Index(), affected(after, tenant, fleet, changeResult(o.Result))
 	row, _ := before.Fleet(tenant, fleet)
 	body.Revision = row.GetRevision()
-	body.TranslatorOnly = ch != nil && ch.plan != nil && ch.plan.Retranslates && len(body.Documents) == 0 &&
+	body.TranslatorOnly = ch != nil && ch.Plan != nil && ch.Plan.Retranslates && len(body.Documents) == 0 &&
 		!slices.ContainsFunc(body.Changed, func(x wire.Change) bool { return !strings.HasPrefix(x.Name, fsm.GeneratedPrefix) })
 	for _, changes := range [][]wire.Change{body.Changed, body.Documents} {
 		for i := range changes {
@@ -248,56 +248,14 @@ func (s *Server) wouldChange(c *call, fleet string, ch *changeRequest, o *outcom
 	from, _ := before.Revision(tenant, fleet, 0)
 	to, _ := after.Revision(tenant, fleet, 0)
 	if content {
-		if len(body.Documents) > 0 && c.asksFor(wire.HeaderOmitGenerated) {
+		if len(body.Documents) > 0 && c.HeaderBool(wire.HeaderOmitGenerated) {
 			omitGenerated(body.Changed)
 		}
-		if err := s.fill(c, from, to, body.Documents, body.Changed); err != nil {
+		if err := s.deps.Fleets.AddContent(c, from, to, body.Documents, body.Changed); err != nil {
 			return nil, err
 		}
 	}
-	return body, addImpact(c.ctx, o.review, body)
-}
-
-func fieldErrors(errs []*fsmpb.FieldError) []wire.FieldError {
-	var out []wire.FieldError
-	for _, e := range errs {
-		out = append(out, wire.FieldError{Path: e.GetPath(), Detail: e.GetDetail()})
-	}
-	return out
-}
-
-// changesJSON separates the changes to Envoy resources from those to documents. It omits the
-// translation inputs, which are internal.
-func changesJSON(changes []*fsmpb.Change) (resources, documents []wire.Change) {
-	resources = []wire.Change{}
-	for _, c := range changes {
-		change := wire.Change{Op: opJSON(c.GetOp()), Type: changeType(c.GetTypeUrl()), Name: c.GetName(), Version: c.GetVersion()}
-		if c.GetTypeUrl() == fsm.TypeDocument {
-			documents = append(documents, change)
-		} else if fsm.IsServed(c.GetTypeUrl()) {
-			resources = append(resources, change)
-		}
-	}
-	return resources, documents
-}
-
-// changeType returns the name of a type in a [wire.Change].
-func changeType(url string) string {
-	if url == fsm.TypeDocument {
-		return wire.TypeDocument
-	}
-	return fsm.ShortType(url)
-}
-
-func opJSON(op fsmpb.Change_Op) string {
-	switch op {
-	case fsmpb.Change_ADDED:
-		return wire.OpAdded
-	case fsmpb.Change_UPDATED:
-		return wire.OpUpdated
-	default:
-		return wire.OpRemoved
-	}
+	return body, pipeline.AddImpact(c.Ctx, o.Review, body)
 }
 
 // omitGenerated marks the generated resources as omitted. One listener can have thousands of sites.
@@ -305,50 +263,4 @@ func omitGenerated(changes []wire.Change) {
 	for i := range changes {
 		changes[i].Omitted = strings.HasPrefix(changes[i].Name, fsm.GeneratedPrefix)
 	}
-}
-
-// fill adds the old and new content to the changes that are not omitted, up to a total of
-// wire.MaxPageBytes. It stops when the context is done.
-func (s *Server) fill(c *call, from, to *fsm.Revision, lists ...[]wire.Change) (err error) {
-	size := 0
-	for _, changes := range lists {
-		for i := range changes {
-			change := &changes[i]
-			change.Omitted = change.Omitted || size > wire.MaxPageBytes
-			if change.Omitted {
-				continue
-			}
-			if change.Before, err = s.content(c, from, change); err != nil {
-				return err
-			}
-			if change.After, err = s.content(c, to, change); err != nil || c.ctx.Err() != nil {
-				return cmp.Or(err, c.ctx.Err())
-			}
-			size += len(change.Before) + len(change.After)
-		}
-	}
-	return nil
-}
-
-// content returns the subject of a change as JSON, or nil if the revision does not have it.
-func (s *Server) content(c *call, rev *fsm.Revision, change *wire.Change) ([]byte, error) {
-	url, encode := fsm.TypeURL(change.Type), s.message
-	if change.Type == wire.TypeDocument {
-		url, encode = fsm.TypeDocument, translation.Object
-	}
-	res, ok := rev.Resource(url, change.Name)
-	if !ok {
-		return nil, nil
-	}
-	c.chargeMessage(res.GetBody())
-	return encode(res)
-}
-
-// message returns a stored Envoy message as JSON.
-func (s *Server) message(res *fsmpb.Resource) ([]byte, error) {
-	raw, err := s.deps.Resources.JSON(res.GetTypeUrl(), res.GetBody())
-	if err != nil {
-		return nil, fmt.Errorf("encode %s %q as JSON: %w", fsm.ShortType(res.GetTypeUrl()), res.GetName(), err)
-	}
-	return raw, nil
 }

@@ -1,4 +1,4 @@
-package api
+package changes
 
 import (
 	"cmp"
@@ -10,6 +10,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/org/envoy-control-plane/api/internal/pipeline"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/revert"
 	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/internal/translation"
@@ -19,28 +22,28 @@ import (
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
 )
 
-func (s *Server) revertRevision(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) revertRevision(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
-	force, err := c.flag("force")
+	force, err := c.QueryBool("force")
 	if err != nil {
 		return nil, err
 	}
-	to := &fsmpb.ChangeFleet{Tenant: c.param("tenant"), Fleet: c.param("fleet"), Force: force}
+	to := &fsmpb.ChangeFleet{Tenant: c.Param("tenant"), Fleet: c.Param("fleet"), Force: force}
 	if err := decodeRevert(raw, to); err != nil {
 		return nil, err
 	}
-	x := s.newRevert(c.id, to)
+	x := s.newRevert(c.ID, to)
 	renewals, err := s.renewalsOfRevert(c, raw, x)
 	if err != nil {
 		return nil, x.problem(err)
 	}
-	in := submission{command: x.asCommand(), change: x.changeSet(c.ctx), raw: raw, kind: review.Revert}
-	if c.query.Get("dry_run") != "true" && slices.ContainsFunc(renewals, renewal.isRestorable) {
+	in := pipeline.Submission{Command: x.asCommand(), Change: x.changeSet(c.Ctx), Raw: raw, Kind: review.Revert}
+	if c.Query.Get("dry_run") != "true" && slices.ContainsFunc(renewals, renewal.isRestorable) {
 		// The renewals come first, because the translation adds their challenge routes.
-		in.prerequisite = func() error {
+		in.Prerequisite = func() error {
 			s.restoreRenewals(c, renewals)
 			return nil
 		}
@@ -49,25 +52,25 @@ func (s *Server) revertRevision(c *call) (*answer, error) {
 	if err != nil {
 		return nil, x.problem(err)
 	}
-	if body, ok := a.body.(*wire.Changed); ok {
+	if body, ok := a.Body.(*wire.Changed); ok {
 		x.relocate(body.Warnings)
 		x.relocate(body.Notices)
-		c.reportRenewals(s.deps.Cluster.State(), body, renewals)
+		reportRenewals(c, s.node.State(), body, renewals)
 	}
 	return a, nil
 }
 
 func decodeRevert(raw []byte, to *fsmpb.ChangeFleet) error {
 	if raw == nil {
-		return refuseAll([]wire.FieldError{{
+		return problem.InvalidBody([]wire.FieldError{{
 			Detail: `a request body is required: set "revision" to the number of the revision to undo`, Code: wire.CodeInvalid,
 		}})
 	}
 	var in wire.Revert
-	d := decodeBody(raw, &in)
+	d := rest.DecodeBody(raw, &in)
 	to.RevertOf, to.ExpectRevision = in.Revision, in.ExpectRevision
-	to.Message = d.Text("message", in.Message, maxMessageBytes)
-	to.Strategy = d.strategy("strategy", in.Strategy)
+	to.Message = d.Text("message", in.Message, rest.MaxMessageBytes)
+	to.Strategy = pipeline.DecodeStrategy(d, "strategy", in.Strategy)
 	if to.RevertOf == 0 && len(d.Errors) == 0 {
 		d.Fail(wire.CodeInvalid, "revision", "a revision number is required")
 	}
@@ -78,15 +81,15 @@ func decodeRevert(raw []byte, to *fsmpb.ChangeFleet) error {
 // later ones. It writes nothing. The change is empty if later revisions have already undone the
 // revision. The text of an error is one short clause, as in "revision 7 also changed
 // HTTPRoute/default/shop".
-func (s *Server) PlanRevert(ctx context.Context, st *fsm.State, tenant, fleet string, revision uint64) (*fsmpb.ChangeFleet, error) {
+func (s *Service) PlanRevert(ctx context.Context, st *fsm.State, tenant, fleet string, revision uint64) (*fsmpb.ChangeFleet, error) {
 	x := s.newRevert("", &fsmpb.ChangeFleet{Tenant: tenant, Fleet: fleet, RevertOf: revision})
 	ch := x.changeSet(ctx)
-	err := ch.prepare(st)
+	err := ch.Prepare(st)
 	if err == nil {
-		ch.plan, err = s.translations.Plan(ctx, st, ch.request)
+		ch.Plan, err = s.deps.Translations.Plan(ctx, st, ch.Request)
 	}
 	if err == nil {
-		err = ch.rewriteCommand(st)
+		err = ch.RewriteCommand(st)
 	}
 	if p, ok := errors.AsType[*wire.Problem](err); ok {
 		detail := p.Detail
@@ -98,10 +101,10 @@ func (s *Server) PlanRevert(ctx context.Context, st *fsm.State, tenant, fleet st
 	if err != nil {
 		return nil, err
 	}
-	if ch.plan == nil {
+	if ch.Plan == nil {
 		return x.command, nil
 	}
-	for _, name := range ch.plan.SessionKeys(fleet) {
+	for _, name := range ch.Plan.SessionKeys(fleet) {
 		if _, exists := st.Secret(tenant, name); !exists {
 			return nil, fmt.Errorf("it would need the new session key %q", name)
 		}
@@ -111,7 +114,7 @@ func (s *Server) PlanRevert(ctx context.Context, st *fsm.State, tenant, fleet st
 
 // revertChange turns a command that has only RevertOf into the change that undoes that revision.
 type revertChange struct {
-	s         *Server
+	s         *Service
 	requestID string
 	command   *fsmpb.ChangeFleet
 	// request and lint describe plan, which was made for state.
@@ -121,7 +124,7 @@ type revertChange struct {
 	state   *fsm.State
 }
 
-func (s *Server) newRevert(requestID string, command *fsmpb.ChangeFleet) *revertChange {
+func (s *Service) newRevert(requestID string, command *fsmpb.ChangeFleet) *revertChange {
 	command.Message = cmp.Or(command.Message, fmt.Sprint("revert of revision ", command.RevertOf))
 	return &revertChange{s: s, requestID: requestID, command: command}
 }
@@ -131,7 +134,7 @@ func (x *revertChange) asCommand() *fsmpb.Command {
 }
 
 // changeSet returns the revert as a change set, for one preview or write.
-func (x *revertChange) changeSet(ctx context.Context) *changeRequest {
+func (x *revertChange) changeSet(ctx context.Context) *pipeline.ChangeRequest {
 	req := &translation.Request{Tenant: x.command.Tenant, Fleet: x.command.Fleet}
 	prepare := func(st *fsm.State) error {
 		err := x.prepare(ctx, st)
@@ -139,7 +142,7 @@ func (x *revertChange) changeSet(ctx context.Context) *changeRequest {
 		return err
 	}
 	verify := func() error { return x.complete(ctx) }
-	return &changeRequest{command: x.command, request: req, lint: &x.lint, prepare: prepare, verify: verify}
+	return &pipeline.ChangeRequest{Command: x.command, Request: req, Lint: &x.lint, Prepare: prepare, Verify: verify}
 }
 
 // prepare plans the revert for the fleet's latest revision in st.
@@ -154,7 +157,7 @@ func (x *revertChange) prepare(ctx context.Context, st *fsm.State) (err error) {
 	x.lint = lint.Change{Tenant: tenant, Fleet: fleet}
 	x.request = translation.Request{Tenant: tenant, Fleet: fleet, With: &x.lint.With}
 	if f, _ := st.Fleet(tenant, fleet); x.command.RevertOf == 0 || x.command.RevertOf > f.GetRevision() {
-		return refuse(wire.CodeRevisionNotFound, "fleet %q has no revision %d; its latest revision is %d",
+		return problem.New(wire.CodeRevisionNotFound, "fleet %q has no revision %d; its latest revision is %d",
 			fleet, x.command.RevertOf, f.GetRevision())
 	}
 	archived := func(number uint64) (*fsm.Revision, error) { return x.archived(ctx, number) }
@@ -172,12 +175,12 @@ func (x *revertChange) prepare(ctx context.Context, st *fsm.State) (err error) {
 func (x *revertChange) archived(ctx context.Context, number uint64) (*fsm.Revision, error) {
 	s := x.s
 	if s.deps.Archive == nil {
-		return nil, refuse(wire.CodeRevisionNotFound, "the revert needs revision %d of fleet %q, which is no longer in memory, "+
+		return nil, problem.New(wire.CodeRevisionNotFound, "the revert needs revision %d of fleet %q, which is no longer in memory, "+
 			"and there is no archive", number, x.command.Fleet)
 	}
 	rev, err := s.deps.Archive.Revision(ctx, x.command.Tenant, x.command.Fleet, number)
 	if err != nil {
-		return nil, s.archiveError(ctx, x.requestID, err)
+		return nil, s.node.ArchiveErrorFor(ctx, x.requestID, err)
 	}
 	if number != x.command.RevertOf-1 {
 		return rev, nil // nothing is restored from it
@@ -187,7 +190,7 @@ func (x *revertChange) archived(ctx context.Context, number uint64) (*fsm.Revisi
 		for res := range rev.Resources(url) {
 			row, err := s.withReferences(rev, res)
 			if err != nil {
-				return nil, refuse(wire.CodeUnknownType, "cannot read revision %d: resource %q: %v", number, res.GetName(), err)
+				return nil, problem.New(wire.CodeUnknownType, "cannot read revision %d: resource %q: %v", number, res.GetName(), err)
 			}
 			rows = append(rows, row)
 		}
@@ -223,9 +226,9 @@ func (x *revertChange) fillRequest(ctx context.Context, plan *revert.Plan) error
 	}
 	req.Semantics, req.OIDCProviders = plan.Semantics(), plan.OIDCProviders()
 	var errs [][]wire.FieldError
-	req.Documents, errs = x.s.translations.Admit(ctx, objects)
+	req.Documents, errs = x.s.deps.Translations.Admit(ctx, objects)
 	if invalid := slices.Concat(errs...); len(invalid) > 0 && ctx.Err() == nil {
-		p := refuse(wire.CodeInvalidDocument, "this version no longer accepts the documents to restore; nothing was stored")
+		p := problem.New(wire.CodeInvalidDocument, "this version no longer accepts the documents to restore; nothing was stored")
 		p.Errors = invalid
 		return p
 	}
@@ -256,10 +259,10 @@ func (x *revertChange) complete(ctx context.Context) error {
 // problem returns the problem for a failed revert.
 func (x *revertChange) problem(err error) error {
 	if conflict, ok := errors.AsType[revert.Conflict](err); ok {
-		return refuse(wire.CodeRevertConflict, "cannot revert revision %d of fleet %q: %s; nothing was stored",
+		return problem.New(wire.CodeRevertConflict, "cannot revert revision %d of fleet %q: %s; nothing was stored",
 			x.command.RevertOf, x.command.Fleet, conflict)
 	}
-	p := problemOf(err)
+	p := problem.From(err)
 	if len(p.Errors) == 0 {
 		return err
 	}
@@ -271,8 +274,8 @@ func (x *revertChange) problem(err error) error {
 func (x *revertChange) relocate(messages []wire.FieldError) {
 	for i := range messages {
 		m := &messages[i]
-		list, rest, _ := strings.Cut(m.Path, "[")
-		position, field, _ := strings.Cut(rest, "]")
+		list, tail, _ := strings.Cut(m.Path, "[")
+		position, field, _ := strings.Cut(tail, "]")
 		n, _ := strconv.Atoi(position)
 		switch {
 		case list == "documents": // the detail begins with the document's ID

@@ -1,4 +1,4 @@
-package api
+package diagnose
 
 import (
 	"context"
@@ -6,6 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/livetraffic"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -35,10 +38,10 @@ const (
 type checkup struct {
 	diagnosis.List
 
-	server *Server
-	who    fsm.Principal
-	st     *fsm.State
-	now    time.Time
+	service *Service
+	who     fsm.Principal
+	st      *fsm.State
+	now     time.Time
 	// onlyTenant is "" for all tenants.
 	onlyTenant    string
 	onlyUpgrade   bool
@@ -62,38 +65,38 @@ type tenantCheckup struct {
 
 	tenant string
 	// view is a read of the tenant, so that the permission checks of the other routes apply.
-	view *call
+	view *rest.Call
 	// These have the problems that explain failing sites: by the name of a secret, and by fleet.
 	certificates, rejections map[string]*diagnosis.Problem
 }
 
-func getStatus(s *Server, c *call, st *fsm.State) (any, error) {
-	k := &checkup{server: s, who: c.principal, st: st, now: time.Now(), onlyTenant: c.query.Get("tenant")}
-	if k.onlyTenant != "" && len(k.tenants(c.ctx)) == 0 {
-		return nil, errNoTenant(k.onlyTenant)
+func (s *Service) getStatus(c *rest.Call, st *fsm.State) (any, error) {
+	k := &checkup{service: s, who: c.Principal, st: st, now: time.Now(), onlyTenant: c.Query.Get("tenant")}
+	if k.onlyTenant != "" && len(k.tenants(c.Ctx)) == 0 {
+		return nil, rest.TenantNotFound(k.onlyTenant)
 	}
-	k.onlyUpgrade = c.query.Has("only")
-	if k.onlyUpgrade && c.query.Get("only") != "upgrade" {
-		return nil, refuseParameter("only", `must be "upgrade"`)
+	k.onlyUpgrade = c.Query.Has("only")
+	if k.onlyUpgrade && c.Query.Get("only") != "upgrade" {
+		return nil, problem.InvalidParameter("only", `must be "upgrade"`)
 	}
-	probes := c.route.Operation == "probeStatus"
+	probes := c.Route.Operation == "probeStatus"
 	if probes {
-		c.ctx = peerwait.WithRenewable(c.ctx, peerSilence)
+		c.Ctx = peerwait.WithRenewable(c.Ctx, livetraffic.PeerSilence)
 	}
-	k.run(c.ctx, checkupTimeout)
+	k.run(c.Ctx, checkupTimeout)
 	if !k.onlyUpgrade {
-		k.noteFleetsWithoutProxies(c.ctx)
+		k.noteFleetsWithoutProxies(c.Ctx)
 	}
 	if probes {
-		s.log.Info("probing idle sites", "by", c.principal.Shown(), "address", c.address, "request_id", c.id)
-		k.probeIdleSites(c.ctx)
+		s.node.Log.Info("probing idle sites", "by", c.Principal.Shown(), "address", c.Address, "request_id", c.ID)
+		k.probeIdleSites(c.Ctx)
 	}
-	return k.statusJSON(c.query["ignore"]), nil
+	return k.statusJSON(c.Query["ignore"]), nil
 }
 
 // WatchProblems keeps the metric ecp_problem current, and logs its changes, until ctx ends. Only the
 // leader should run it.
-func (s *Server) WatchProblems(ctx context.Context) {
+func (s *Service) WatchProblems(ctx context.Context) {
 	defer s.problems.Reset()
 	s.problems.Update(ctx, nil)
 	var nextInventory time.Time
@@ -104,10 +107,10 @@ func (s *Server) WatchProblems(ctx context.Context) {
 			return
 		}
 		k := &checkup{
-			server: s, who: fsm.Principal{Grants: []*fsmpb.Grant{{Role: admin}}}, st: s.deps.Cluster.State(),
+			service: s, who: fsm.Principal{Grants: []*fsmpb.Grant{{Role: rest.Admin}}}, st: s.node.State(),
 			now: time.Now(), skipInventory: time.Now().Before(nextInventory),
 		}
-		k.run(peerwait.WithRenewable(ctx, peerSilence), time.Minute) // a new leader translates each fleet once
+		k.run(peerwait.WithRenewable(ctx, livetraffic.PeerSilence), time.Minute) // a new leader translates each fleet once
 		if ctx.Err() != nil {
 			return
 		}
@@ -134,7 +137,7 @@ func (k *checkup) run(ctx context.Context, timeout time.Duration) {
 			t.checkProxies(ctx)
 			t.checkRefusals()
 			t.checkRollouts()
-			t.addSites(ctx, k.server.siteProblems(ctx, k.st, t.tenant, t.view.has))
+			t.addSites(ctx, k.service.deps.SiteHealth.Problems(ctx, k.st, t.tenant, t.view.HasRole))
 		}
 	}
 	// This comes last, because it can be slow after a restart.
@@ -152,8 +155,8 @@ func (k *checkup) tenants(ctx context.Context) (out []*tenantCheckup) {
 		}
 		out = append(out, &tenantCheckup{
 			checkup: k, tenant: t.GetName(),
-			view: &call{
-				ctx: ctx, principal: k.who, route: &Route{Role: viewer}, params: map[string]string{"tenant": t.GetName()},
+			view: &rest.Call{
+				Ctx: ctx, Principal: k.who, Route: &rest.Route{Role: rest.Viewer}, Params: map[string]string{"tenant": t.GetName()},
 			},
 			certificates: map[string]*diagnosis.Problem{}, rejections: map[string]*diagnosis.Problem{},
 		})
@@ -164,7 +167,7 @@ func (k *checkup) tenants(ctx context.Context) (out []*tenantCheckup) {
 // fleets yields the fleets that the principal may see.
 func (t *tenantCheckup) fleets(yield func(*fsmpb.Fleet) bool) {
 	for f := range t.st.Fleets(t.tenant, "") {
-		if t.view.has(f.GetName()) && !yield(f) {
+		if t.view.HasRole(f.GetName()) && !yield(f) {
 			return
 		}
 	}

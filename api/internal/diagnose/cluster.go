@@ -1,4 +1,4 @@
-package api
+package diagnose
 
 import (
 	"context"
@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/history"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -30,7 +32,7 @@ const (
 func (k *checkup) checkCluster(ctx context.Context) *fsmpb.ClusterReport {
 	report, nodes, err := k.clusterReport(ctx)
 	if err != nil {
-		k.Add(diagnosis.CheckFailed, diagnosis.Cluster(), "cannot check the nodes: "+detailFor(k.who, err.Error()), showCluster)
+		k.Add(diagnosis.CheckFailed, diagnosis.Cluster(), "cannot check the nodes: "+rest.Redact(k.who, err.Error()), showCluster)
 		return nil
 	}
 	k.checked.Nodes = len(report.GetNodes())
@@ -60,15 +62,15 @@ func (k *checkup) age(nanos int64) time.Duration { return k.now.Sub(time.Unix(0,
 
 // clusterReport waits briefly for a leader and for the node's replay of its log, and updates k.st.
 func (k *checkup) clusterReport(ctx context.Context) (*fsmpb.ClusterReport, map[string]diagnosis.Node, error) {
-	deps := &k.server.deps
+	node, deps := k.service.node, &k.service.deps
 	if deps.Diagnose == nil {
-		report, err := deps.Cluster.Report(ctx)
+		report, err := node.Cluster.Report(ctx)
 		return report, nil, err
 	}
 	for {
 		report, nodes := deps.Diagnose(ctx)
 		k.stale = deps.Stale != nil && deps.Stale()
-		k.st = deps.Cluster.State() // read second, so that it is current if the node was not stale
+		k.st = node.State() // read second, so that it is current if the node was not stale
 		isCurrent := hasLeader(report) && !k.stale
 		waited := k.onlyUpgrade || time.Since(k.now) > electionGrace
 		if isCurrent || waited || !wait.Sleep(ctx, electionGrace/10) {
@@ -93,7 +95,7 @@ func (k *checkup) checkLeader(report *fsmpb.ClusterReport) {
 			silent = append(silent, n.GetId())
 		}
 	}
-	cause := fmt.Sprintf("node %s reaches no leader, so writes fail", k.server.deps.Cluster.NodeID())
+	cause := fmt.Sprintf("node %s reaches no leader, so writes fail", k.service.node.Cluster.NodeID())
 	if len(silent) > 0 {
 		cause += "; no response from " + strings.Join(silent, ", ")
 	}
@@ -110,7 +112,7 @@ func (k *checkup) checkNode(n *fsmpb.NodeReport, details diagnosis.Node, withLea
 			k.refusals[diagnosis.Fleet(f.Proxy.Tenant, f.Proxy.Fleet)] = f
 			continue
 		}
-		k.Add(f.Code, subject, detailFor(k.who, f.Cause), showCluster)
+		k.Add(f.Code, subject, rest.Redact(k.who, f.Cause), showCluster)
 		explained = explained || f.Code == diagnosis.StorageFull
 	}
 	if details.Older {
@@ -119,7 +121,7 @@ func (k *checkup) checkNode(n *fsmpb.NodeReport, details diagnosis.Node, withLea
 	if cause := nodeCertificateProblem(n, k.now); cause != "" {
 		k.Add(diagnosis.CertificateExpires, subject, cause, showCluster)
 	}
-	switch reason := detailFor(k.who, n.GetReason()); {
+	switch reason := rest.Redact(k.who, n.GetReason()); {
 	case n.GetHealthy() || explained:
 	case details.Restarting:
 		k.Add(diagnosis.NotChecked, subject, "it has just become unavailable, and may be restarting: "+reason, showCluster)
@@ -130,8 +132,8 @@ func (k *checkup) checkNode(n *fsmpb.NodeReport, details diagnosis.Node, withLea
 	}
 }
 
-// nodeProblem returns the causes of those problems of a node that its health and its warnings omit.
-func nodeProblem(n *fsmpb.NodeReport, details diagnosis.Node) string {
+// NodeProblem returns the causes of those problems of a node that its health and its warnings omit.
+func NodeProblem(n *fsmpb.NodeReport, details diagnosis.Node) string {
 	var causes []string
 	for _, f := range details.Findings {
 		isShown := f.Code == diagnosis.ClockSkew || slices.Contains(n.GetWarnings(), f.Cause)
@@ -155,9 +157,9 @@ func nodeCertificateProblem(n *fsmpb.NodeReport, now time.Time) string {
 
 func describeExpiry(nanos int64, now time.Time) string {
 	if nanos <= now.UnixNano() {
-		return "expired at " + when(nanos)
+		return "expired at " + rest.FormatTime(nanos)
 	}
-	return "expires at " + when(nanos)
+	return "expires at " + rest.FormatTime(nanos)
 }
 
 func (k *checkup) checkBackups(b *fsmpb.BackupReport) {
@@ -168,15 +170,15 @@ func (k *checkup) checkBackups(b *fsmpb.BackupReport) {
 	if b.GetState() == fsmpb.BackupReport_OK { // only the removal of old backups fails
 		code = diagnosis.BackupFailed
 	}
-	k.Add(code, diagnosis.Cluster(), detailFor(k.who, b.GetReason()), showCluster)
+	k.Add(code, diagnosis.Cluster(), rest.Redact(k.who, b.GetReason()), showCluster)
 }
 
 func (k *checkup) checkArchive(ctx context.Context, leader *fsmpb.ArchiveReport) {
 	// The database of a new cluster has no tables until the first events are stored.
-	inUse := k.server.deps.Archive != nil && k.st.ArchivedSeq() > 0
+	inUse := k.service.deps.History.HasArchive() && k.st.ArchivedSeq() > 0
 	inventory := inUse && !k.skipInventory && leader.GetReason() == ""
-	a := k.server.archiveJSON(&call{ctx: ctx, principal: k.who}, k.st, leader, inventory)
-	found := alarms(a, k.now)
+	a := k.service.deps.History.ArchiveJSON(&rest.Call{Ctx: ctx, Principal: k.who}, k.st, leader, inventory)
+	found := history.Alarms(a, k.now)
 	k.archiveAlarms = len(found) > 0
 	for _, f := range found {
 		k.Add(f.Code, diagnosis.Cluster(), f.Cause, showArchive)

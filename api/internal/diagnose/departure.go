@@ -1,10 +1,11 @@
-package api
+package diagnose
 
 import (
 	"cmp"
 	"slices"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/agents"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -36,7 +37,7 @@ func (t *tenantCheckup) missingProxies(fleet string, departed []*fsmpb.Proxy) (m
 func (t *tenantCheckup) shouldReturn(row *fsmpb.Proxy) bool {
 	// Such a proxy probably still runs, with an outdated configuration.
 	lockedOut := row.GetDismissed() || fsm.ExpiresSoon(row.GetCredential(), time.Unix(0, row.GetChangedAt()))
-	return lockedOut || agentFor(t.st, row) != nil || t.age(row.GetChangedAt()) < scaledDownAfter
+	return lockedOut || agents.ForProxy(t.st, row) != nil || t.age(row.GetChangedAt()) < scaledDownAfter
 }
 
 // withoutReplaced lets each new proxy of a fleet replace one departed proxy that has no agent.
@@ -51,7 +52,7 @@ func (t *tenantCheckup) withoutReplaced(fleet string, departed []*fsmpb.Proxy) (
 	for _, row := range departed {
 		last := len(arrivals) - 1
 		hasSuccessor := last >= 0 && arrivals[last] >= replaceableFrom(row)
-		if hasSuccessor && agentFor(t.st, row) == nil {
+		if hasSuccessor && agents.ForProxy(t.st, row) == nil {
 			arrivals = arrivals[:last]
 		} else {
 			left = append(left, row)

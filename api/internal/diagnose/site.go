@@ -1,4 +1,4 @@
-package api
+package diagnose
 
 import (
 	"context"
@@ -7,6 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/certificates"
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -68,7 +71,7 @@ func (t *tenantCheckup) listedCause(ctx context.Context, p sitelist.Problem) *di
 		return nil
 	}
 	f, _ := t.st.Fleet(t.tenant, p.Fleet)
-	list, err := t.server.sitesOf(ctx, t.st, f)
+	list, err := t.service.deps.SiteHealth.SitesOf(ctx, t.st, f)
 	if err != nil {
 		return nil
 	}
@@ -87,21 +90,21 @@ func (k *checkup) probeIdleSites(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, idleProbeTimeout)
 	defer cancel()
 	for _, t := range k.tenants(ctx) {
-		operates := func(fleet string) bool { return k.who.Has(operator, t.tenant, fleet) }
-		t.addSites(ctx, k.server.probeIdleSites(ctx, k.st, t.tenant, operates))
+		operates := func(fleet string) bool { return k.who.Has(rest.Operator, t.tenant, fleet) }
+		t.addSites(ctx, k.service.deps.SiteHealth.ProbeIdleSites(ctx, k.st, t.tenant, operates))
 	}
 }
 
 // checkCertificates lists at most one problem for each secret, and the other objects that expire soon.
 func (t *tenantCheckup) checkCertificates() {
 	for x := range t.st.Certificates(t.tenant, "") {
-		if cause := orderProblem(t.st, x, t.now); cause != "" && t.view.mayUseCertificate(t.st, x) {
+		if cause := certificates.OrderProblem(t.st, x, t.now); cause != "" && certificates.MayUse(t.view, t.st, x) {
 			t.addCertificate(diagnosis.CertificateFailing, x.GetName(), cause, t.ecpctl("certificates", "get", x.GetName()))
 		}
 	}
 	t.checkStoppedRenewals()
 	next := t.ecpctl("certificates", "expiries")
-	for x := range t.view.storedExpiries(t.server, t.st, t.tenant) { // checkProxies has those of proxies
+	for x := range t.service.deps.Certificates.StoredExpiries(t.view, t.st, t.tenant) { // checkProxies has those of proxies
 		if !x.Soon {
 			continue
 		}
@@ -139,37 +142,10 @@ func (t *tenantCheckup) sumUpUnusedCertificates() {
 	maps.DeleteFunc(t.certificates, func(name string, _ *diagnosis.Problem) bool { return unused[name] })
 }
 
-// orderProblem returns why a certificate is not issued or renewed, or "". A renewal that waits for its
-// challenge route makes no attempt, so its state never becomes failing.
-func orderProblem(st *fsm.State, x *fsmpb.ManagedCertificate, now time.Time) string {
-	switch status := CertificateStatus(st, x, now); {
-	case status.State == wire.CertificateFailing && status.Expires == nil:
-		return "the order of certificate " + x.GetName() + " is failing: " + status.Detail
-	case status.State == wire.CertificateFailing:
-		return "the renewal of certificate " + x.GetName() + " is failing: " + status.Detail
-	case status.State == wire.CertificateValid && status.Detail != "" && !awaitsProxies(st, x):
-		return "the renewal of certificate " + x.GetName() + " cannot start: " + status.Detail
-	}
-	return ""
-}
-
-// awaitsProxies reports whether the fleets that may use a certificate have no connected proxy, or a
-// rollout that may still deliver its challenge route.
-func awaitsProxies(st *fsm.State, x *fsmpb.ManagedCertificate) bool {
-	secret, _ := st.Secret(x.GetTenant(), x.GetName())
-	var serving []*fsmpb.Fleet
-	for f := range st.Fleets(x.GetTenant(), "") {
-		if fsm.Serves(secret, f.GetName()) && hasConnectedProxy(st, f) {
-			serving = append(serving, f)
-		}
-	}
-	return len(serving) == 0 || slices.ContainsFunc(serving, isRollingOut)
-}
-
 // awaitsFirstCertificate reports whether a secret holds only a placeholder.
 func (t *tenantCheckup) awaitsFirstCertificate(secret string) bool {
 	x, managed := t.st.Certificate(t.tenant, secret)
-	return managed && CertificateStatus(t.st, x, t.now).Expires == nil
+	return managed && certificates.Status(t.st, x, t.now).Expires == nil
 }
 
 func (t *tenantCheckup) addCertificate(code diagnosis.Code, secret, cause, next string) {
@@ -183,7 +159,7 @@ func (t *tenantCheckup) checkStoppedRenewals() {
 	commands := map[string]string{}
 	for x := range t.st.SecretsOf(t.tenant, "") {
 		site := &wire.Site{Host: x.GetName(), Certificate: &wire.SiteCertificate{Secret: x.GetName()}}
-		if command := renewCommand(t.st, t.tenant, site); command != "" {
+		if command := certificates.RenewCommand(t.st, t.tenant, site); command != "" {
 			commands[x.GetName()] = command
 		}
 	}
@@ -193,7 +169,7 @@ func (t *tenantCheckup) checkStoppedRenewals() {
 	for f := range t.fleets {
 		// Earlier revisions do not count, because they have a deleted site until its rollout ends.
 		rev, ok := t.st.Revision(t.tenant, f.GetName(), 0)
-		if !ok || !hasConnectedProxy(t.st, f) {
+		if !ok || !fleetstate.HasConnectedProxy(t.st, f) {
 			continue
 		}
 		for listener := range rev.Resources(fsm.TypeListener) {

@@ -1,4 +1,4 @@
-package api
+package diagnose
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 )
@@ -18,7 +19,7 @@ func (t *tenantCheckup) streamCommand(ctx context.Context, p sitelist.Problem) s
 	}
 	top := t.ecpctl("top", "--fleet", p.Fleet, "--window", "1m")
 	f, _ := t.st.Fleet(t.tenant, p.Fleet)
-	list, err := t.server.sitesOf(ctx, t.st, f)
+	list, err := t.service.deps.SiteHealth.SitesOf(ctx, t.st, f)
 	if err != nil {
 		return top
 	}
@@ -28,7 +29,7 @@ func (t *tenantCheckup) streamCommand(ctx context.Context, p sitelist.Problem) s
 	}
 	stream := list.Streams[i]
 	rev, _ := t.st.Revision(t.tenant, p.Fleet, f.GetRevision())
-	backend := list.Backends(ctx, storedFleet(t.st, t.tenant, p.Fleet, rev))
+	backend := list.Backends(ctx, fleetstate.Explainable(t.st, t.tenant, p.Fleet, rev))
 	misconfigured := slices.ContainsFunc(stream.Clusters, func(cluster string) bool { return backend(cluster).Problem != "" })
 	address, _, _ := strings.Cut(stream.Route.Address, ",")
 	host, port, err := net.SplitHostPort(strings.TrimSuffix(address, "/udp"))

@@ -1,9 +1,10 @@
-package api
+package diagnose
 
 import (
 	"context"
 	"fmt"
 
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/diagnosis"
 )
@@ -17,7 +18,7 @@ const maxUnservedFleets = 20
 func (t *tenantCheckup) checkRefusals() {
 	for subject, finding := range t.refusals {
 		f, exists := t.st.Fleet(subject.Tenant, subject.Fleet)
-		isVisible := subject.Tenant == t.tenant && t.view.has(subject.Fleet)
+		isVisible := subject.Tenant == t.tenant && t.view.HasRole(subject.Fleet)
 		if !exists || !isVisible {
 			continue
 		}
@@ -26,7 +27,7 @@ func (t *tenantCheckup) checkRefusals() {
 			proxy = "proxy " + finding.Proxy.Name
 		}
 		p := t.Add(finding.Code, subject, "the nodes refuse "+proxy+": "+finding.Cause, t.certifyCommand(finding.Proxy))
-		if !hasConnectedProxy(t.st, f) {
+		if !fleetstate.HasConnectedProxy(t.st, f) {
 			p.Severity = diagnosis.Critical
 		}
 	}
@@ -57,10 +58,10 @@ func (k *checkup) noteFleetsWithoutProxies(ctx context.Context) {
 			if noted == maxUnservedFleets || ctx.Err() != nil {
 				return
 			}
-			if f.GetRevision() == 0 || hasProxies(t.st, f) {
+			if f.GetRevision() == 0 || fleetstate.HasProxies(t.st, f) {
 				continue
 			}
-			list, err := t.server.sitesOf(ctx, t.st, f)
+			list, err := t.service.deps.SiteHealth.SitesOf(ctx, t.st, f)
 			if err != nil || len(list.Sites)+len(list.Streams) == 0 {
 				continue
 			}

@@ -1,4 +1,4 @@
-package api
+package diagnose
 
 import (
 	"context"
@@ -45,12 +45,12 @@ func (t *tenantCheckup) checkTranslations(ctx context.Context) {
 	for f := range t.fleets {
 		name := f.GetName()
 		subject := diagnosis.Fleet(t.tenant, name)
-		if t.server.translations.NeedsRetranslation(ctx, t.st, t.tenant, name) {
+		if t.service.deps.Translations.NeedsRetranslation(ctx, t.st, t.tenant, name) {
 			t.Add(diagnosis.UpgradeUnfinished, subject,
 				"the fleet lacks this version's fixes to generated resources, which may concern access control",
 				t.ecpctl("retranslate", "--fleet", name))
 		}
-		if missing := t.server.translations.MissingFeatures(ctx, t.st, t.tenant, name); len(missing) > 0 {
+		if missing := t.service.deps.Translations.MissingFeatures(ctx, t.st, t.tenant, name); len(missing) > 0 {
 			t.Add(diagnosis.FeatureNotEnabled, subject, "the fleet predates these optional features: "+strings.Join(missing, ", "),
 				t.ecpctl("retranslate", "--fleet", name, "--enable", strings.Join(missing, ","), "--dry-run"))
 		}
@@ -62,23 +62,23 @@ func (t *tenantCheckup) checkAgentVersions() {
 	for agent := range t.st.Access().Agents(t.tenant, "") {
 		report := t.agents.Of(agent).AgentReport
 		online := t.agents.State(t.st, agent, t.now) == wire.AgentOnline
-		if online && t.view.has(agent.GetFleet()) && t.server.isOutdatedAgent(report) {
+		if online && t.view.HasRole(agent.GetFleet()) && t.service.isOutdatedAgent(report) {
 			outdated[agent.GetFleet()] = append(outdated[agent.GetFleet()], report)
 		}
 	}
 	for fleet, reports := range outdated {
 		cause := fmt.Sprintf("the agent of %s has version %s, but the nodes have %s; upgrade the ecp-agent package",
-			oneOfMany(reports[0].GetProxy(), len(reports)), reports[0].GetAgentVersion(), t.server.cfg.Version)
+			oneOfMany(reports[0].GetProxy(), len(reports)), reports[0].GetAgentVersion(), t.service.deps.Version)
 		t.Add(diagnosis.UpgradeUnfinished, diagnosis.Fleet(t.tenant, fleet), cause, t.ecpctl("agents", "list", "--fleet", fleet))
 	}
 }
 
 // isOutdatedAgent reports whether an agent is from another release than this node. Versions may be
 // commit hashes, which have no order, but agents are upgraded after the nodes.
-func (s *Server) isOutdatedAgent(r *fsmpb.AgentReport) bool {
+func (s *Service) isOutdatedAgent(r *fsmpb.AgentReport) bool {
 	const unversioned, shortHash = "dev", 7
 	agent := strings.TrimPrefix(r.GetAgentVersion(), "v")
-	node := strings.TrimPrefix(s.cfg.Version, "v")
+	node := strings.TrimPrefix(s.deps.Version, "v")
 	switch {
 	case agent == "":
 		return false
@@ -86,6 +86,6 @@ func (s *Server) isOutdatedAgent(r *fsmpb.AgentReport) bool {
 		return !r.GetUpgrade().GetOrders()
 	}
 	// Packages, images and "go install" name the same commit differently.
-	sameCommit := len(s.cfg.Commit) >= shortHash && strings.Contains(agent, s.cfg.Commit[:shortHash])
+	sameCommit := len(s.deps.Commit) >= shortHash && strings.Contains(agent, s.deps.Commit[:shortHash])
 	return agent != node && !sameCommit
 }

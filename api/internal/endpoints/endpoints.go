@@ -1,4 +1,4 @@
-package api
+package endpoints
 
 import (
 	"context"
@@ -6,63 +6,67 @@ import (
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/assignment"
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
+	"github.com/org/envoy-control-plane/api/internal/pipeline"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-func (s *Server) endpointsJSON(c *call, e *fsmpb.Endpoints) (wire.Endpoints, error) {
+func (s *Service) endpointsJSON(c *rest.Call, e *fsmpb.Endpoints) (wire.Endpoints, error) {
 	body, _ := fsm.ServedEndpoints(e)
-	c.chargeMessage(body)
+	c.ChargeMessage(body)
 	message, err := s.deps.Resources.JSON(fsm.TypeEndpoints, body)
 	if err != nil {
 		return wire.Endpoints{}, fmt.Errorf("encode the endpoints of %q as JSON: %w", e.GetService(), err)
 	}
 	return wire.Endpoints{
 		Service: e.GetService(), Tenant: e.GetTenant(), Version: e.GetVersion(), Index: e.GetIndex(),
-		At: instantJSON(e.GetAt()), By: e.GetBy(), Resource: message,
+		At: rest.Time(e.GetAt()), By: e.GetBy(), Resource: message,
 	}, nil
 }
 
-func listEndpoints(s *Server, c *call, st *fsm.State) (any, error) {
-	if _, err := tenantOf(c, st); err != nil {
+func (s *Service) listEndpoints(c *rest.Call, st *fsm.State) (any, error) {
+	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, err
 	}
-	p, err := c.page("endpoints")
+	p, err := c.Page("endpoints")
 	if err != nil {
 		return nil, err
 	}
-	deleted, err := c.flag("deleted")
+	deleted, err := c.QueryBool("deleted")
 	if err != nil {
 		return nil, err
 	}
-	all := st.EndpointsOf(c.param("tenant"), p.after)
+	all := st.EndpointsOf(c.Param("tenant"), p.After)
 	if deleted {
-		all = mapped(st.DeletedEndpoints(c.param("tenant"), p.after), (*fsmpb.Past).GetEndpoints)
+		all = rest.MapSeq(st.DeletedEndpoints(c.Param("tenant"), p.After), (*fsmpb.Past).GetEndpoints)
 	}
-	uses, err := c.uses(st, fsmpb.Reference_ENDPOINTS)
+	uses, err := fleetstate.UsedBy(c, st, fsmpb.Reference_ENDPOINTS)
 	if err != nil {
 		return nil, err
 	}
-	rows, next := take(p, all, (*fsmpb.Endpoints).GetService, nil)
-	return encode(p, rows, next, (*fsmpb.Endpoints).GetService, func(e *fsmpb.Endpoints) (wire.Endpoints, error) {
+	rows, next := rest.TakePage(p, all, (*fsmpb.Endpoints).GetService, nil)
+	return rest.EncodePage(p, rows, next, (*fsmpb.Endpoints).GetService, func(e *fsmpb.Endpoints) (wire.Endpoints, error) {
 		out, err := s.endpointsJSON(c, e)
 		out.UsedBy = uses[e.GetService()]
 		return out, err
 	})
 }
 
-func getEndpoints(s *Server, c *call, st *fsm.State) (any, error) {
-	if _, err := tenantOf(c, st); err != nil {
+func (s *Service) getEndpoints(c *rest.Call, st *fsm.State) (any, error) {
+	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, err
 	}
-	row, ok := st.Endpoints(c.param("tenant"), c.param("service"))
+	row, ok := st.Endpoints(c.Param("tenant"), c.Param("service"))
 	if !ok {
-		return nil, refuse(wire.CodeEndpointsNotFound, "tenant %q has no endpoints for service %q",
-			c.param("tenant"), c.param("service"))
+		return nil, problem.New(wire.CodeEndpointsNotFound, "tenant %q has no endpoints for service %q",
+			c.Param("tenant"), c.Param("service"))
 	}
-	unhealthy, missing := s.unhealthyEndpoints(c, st, row) // waits for other nodes, so it precedes the turn
+	unhealthy, missing := s.deps.Traffic.UnhealthyEndpoints(c, st, row) // waits for other nodes, so it precedes the turn
 	out, err := s.endpointsJSON(c, row)
 	out.Parts, out.UnhealthyHosts, out.Missing = servedParts(row), unhealthy, missing
 	return out, err
@@ -86,76 +90,75 @@ func servedParts(e *fsmpb.Endpoints) []wire.EndpointsPart {
 		run.Addresses, run.Endpoints = append(run.Addresses, address), run.Endpoints+1
 		served[[2]string{sources[i], address}]++
 	}
-	for _, rest := range partsJSON(e) {
-		stored := len(rest.Addresses)
-		rest.Addresses = slices.DeleteFunc(rest.Addresses, func(address string) bool {
-			key := [2]string{rest.Source, address}
+	for _, part := range partsJSON(e) {
+		stored := len(part.Addresses)
+		part.Addresses = slices.DeleteFunc(part.Addresses, func(address string) bool {
+			key := [2]string{part.Source, address}
 			served[key]--
 			return served[key] >= 0
 		})
-		if rest.Endpoints -= stored - len(rest.Addresses); rest.Endpoints == 0 && stored > 0 {
+		if part.Endpoints -= stored - len(part.Addresses); part.Endpoints == 0 && stored > 0 {
 			continue
 		}
-		if !rest.Aside && len(rest.Addresses) > 0 {
-			rest.Aside, rest.Duplicate = true, true
+		if !part.Aside && len(part.Addresses) > 0 {
+			part.Aside, part.Duplicate = true, true
 		}
-		out = append(out, rest)
+		out = append(out, part)
 	}
 	return out
 }
 
 // ownsService refuses an operator of some fleets, unless only these use the service. A service that nobody uses yet
 // is nobody's: whoever wrote its endpoints would decide where the requests of the first fleet go.
-func (s *Server) ownsService(c *call) error {
-	if c.has("") {
+func (s *Service) ownsService(c *rest.Call) error {
+	if c.HasRole("") {
 		return nil
 	}
-	st, err := s.confirmed(c.ctx)
+	st, err := s.node.ConfirmedState(c.Ctx)
 	if err != nil {
 		return err
 	}
-	tenant, service, used := c.param("tenant"), c.param("service"), false
-	by := fleetFilter{kind: fsmpb.Reference_ENDPOINTS, name: service}
+	tenant, service, used := c.Param("tenant"), c.Param("service"), false
 	for f := range st.Fleets(tenant, "") {
 		switch {
-		case by.uses(st, f) == nil:
-		case !c.has(f.GetName()):
-			return refuse(wire.CodeForbidden, "other fleets also use service %q: changing its endpoints requires the operator role for the whole tenant", service)
+		case fleetstate.Referrers(st, f, fsmpb.Reference_ENDPOINTS, service) == nil:
+		case !c.HasRole(f.GetName()):
+			return problem.New(wire.CodeForbidden, "other fleets also use service %q: changing its endpoints requires the operator role for the whole tenant", service)
 		default:
 			used = true
 		}
 	}
 	if !used {
-		return refuse(wire.CodeForbidden, "no cluster in your fleets uses service %q: first apply a cluster that uses the service, or ask someone with the operator role for the whole tenant to make this change", service)
+		return problem.New(wire.CodeForbidden, "no cluster in your fleets uses service %q: first apply a cluster that uses the service, or ask someone with the operator role for the whole tenant to make this change", service)
 	}
 	return nil
 }
 
-func (s *Server) putEndpoints(c *call) (*answer, error) {
+func (s *Service) putEndpoints(c *rest.Call) (*rest.Response, error) {
 	if err := s.ownsService(c); err != nil {
 		return nil, err
 	}
-	raw, err := c.body()
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
-	command := &fsmpb.PutEndpoints{Tenant: c.param("tenant"), Service: c.param("service")}
-	if command.Place, err = c.place(); err != nil {
+	command := &fsmpb.PutEndpoints{Tenant: c.Param("tenant"), Service: c.Param("service")}
+	if command.Place, err = placeOf(c); err != nil {
 		return nil, err
 	}
-	if command.ExpectVersion, err = s.expectedVersion(c); err != nil {
+	if command.ExpectVersion, err = s.node.ExpectedVersion(c); err != nil {
 		return nil, err
 	}
-	warnings, err := s.decodeEndpoints(c.ctx, raw, command)
+	warnings, err := s.decodeEndpoints(c.Ctx, raw, command)
 	if err != nil {
 		return nil, err
 	}
 	return s.writeEndpoints(c, review.Put, raw, command, warnings)
 }
 
-// place returns what is to happen to what sources have found.
-func (c *call) place() (fsmpb.EndpointsPart_Place, error) {
-	switch part := c.query.Get("part"); part {
+// placeOf returns what is to happen to what sources have found.
+func placeOf(c *rest.Call) (fsmpb.EndpointsPart_Place, error) {
+	switch part := c.Query.Get("part"); part {
 	case "":
 		return fsmpb.EndpointsPart_PLACE_UNSPECIFIED, nil
 	case "add":
@@ -163,108 +166,91 @@ func (c *call) place() (fsmpb.EndpointsPart_Place, error) {
 	case "instead":
 		return fsmpb.EndpointsPart_INSTEAD, nil
 	default:
-		return 0, refuseParameter("part", "must be \"add\" or \"instead\", not %.100q", part)
+		return 0, problem.InvalidParameter("part", "must be \"add\" or \"instead\", not %.100q", part)
 	}
 }
 
 // writeEndpoints stores endpoints, and warns of what they leave without any.
-func (s *Server) writeEndpoints(
-	c *call, kind review.Kind, raw []byte, command *fsmpb.PutEndpoints, warnings []wire.FieldError,
-) (*answer, error) {
+func (s *Service) writeEndpoints(
+	c *rest.Call, kind review.Kind, raw []byte, command *fsmpb.PutEndpoints, warnings []wire.FieldError,
+) (*rest.Response, error) {
 	op := &fsmpb.Command_PutEndpoints{PutEndpoints: command}
-	o, err := s.submit(c, submission{command: &fsmpb.Command{Op: op}, raw: raw, kind: kind})
+	o, err := s.deps.Pipeline.Submit(c, pipeline.Submission{Command: &fsmpb.Command{Op: op}, Raw: raw, Kind: kind})
 	if err != nil {
 		return nil, err
 	}
-	w := s.liveWriteOf(c, o)
-	body := c.endpointsWritten(w, command, warnings)
-	body.Notices = append(body.Notices, o.findings...)
-	return &answer{status: statusOf(w.result), body: body}, nil
+	w := s.deps.Pipeline.LiveWriteOf(c, o)
+	body := WriteResponse(c, w, command, warnings)
+	body.Notices = append(body.Notices, o.Findings...)
+	return &rest.Response{Status: rest.WriteStatus(w.Result), Body: body}, nil
 }
 
-// endpointsWritten returns the response to a write of endpoints.
-func (c *call) endpointsWritten(w *liveWrite, command *fsmpb.PutEndpoints, warnings []wire.FieldError) wire.EndpointsWritten {
+// WriteResponse returns the response to a write of endpoints.
+func WriteResponse(c *rest.Call, w *pipeline.LiveWrite, command *fsmpb.PutEndpoints, warnings []wire.FieldError) wire.EndpointsWritten {
 	out := wire.EndpointsWritten{
-		Service: command.Service, Tenant: command.Tenant, Index: w.result.GetIndex(), DryRun: w.dry,
-		Unchanged: w.result.GetUnchanged(), Warnings: append(warnings, fieldErrors(w.result.GetWarnings())...),
+		Service: command.Service, Tenant: command.Tenant, Index: w.Result.GetIndex(), DryRun: w.DryRun,
+		Unchanged: w.Result.GetUnchanged(), Warnings: append(warnings, rest.FieldErrors(w.Result.GetWarnings())...),
 	}
 	if !fsm.HasEndpoints(command.Body) {
 		var emptied []wire.FieldError
-		emptied, out.RollbackTo = c.emptiedBy(w.state(), command.Tenant, command.Service)
+		emptied, out.RollbackTo = emptiedBy(c, w.State(), command.Tenant, command.Service)
 		out.Warnings = append(out.Warnings, emptied...)
 	}
 	return out
 }
 
-func (s *Server) decodeEndpoints(ctx context.Context, raw []byte, to *fsmpb.PutEndpoints) (warnings []wire.FieldError, err error) {
+func (s *Service) decodeEndpoints(ctx context.Context, raw []byte, to *fsmpb.PutEndpoints) (warnings []wire.FieldError, err error) {
 	if raw == nil {
-		return nil, refuseAll([]wire.FieldError{{Detail: "a ClusterLoadAssignment is required", Code: wire.CodeInvalid}})
+		return nil, problem.InvalidBody([]wire.FieldError{{Detail: "a ClusterLoadAssignment is required", Code: wire.CodeInvalid}})
 	}
 	var notes []wire.FieldError
 	if to.Body, to.Hash, notes = s.deps.Resources.DecodeEndpoints(ctx, to.GetService(), raw); ctx.Err() != nil {
 		return nil, ctx.Err()
 	} else if to.Hash == nil {
-		return nil, refuseAll(notes)
+		return nil, problem.InvalidBody(notes)
 	}
 	return notes, nil
 }
 
-func (s *Server) deleteEndpoints(c *call) (*answer, error) {
+func (s *Service) deleteEndpoints(c *rest.Call) (*rest.Response, error) {
 	if err := s.ownsService(c); err != nil {
 		return nil, err
 	}
-	force, err := c.flag("force")
+	force, err := c.QueryBool("force")
 	if err != nil {
 		return nil, err
 	}
-	command := &fsmpb.DeleteEndpoints{Tenant: c.param("tenant"), Service: c.param("service"), Force: force}
-	r, err := s.propose(c, nil, &fsmpb.Command{Op: &fsmpb.Command_DeleteEndpoints{DeleteEndpoints: command}})
+	command := &fsmpb.DeleteEndpoints{Tenant: c.Param("tenant"), Service: c.Param("service"), Force: force}
+	r, err := s.node.Propose(c, nil, &fsmpb.Command{Op: &fsmpb.Command_DeleteEndpoints{DeleteEndpoints: command}})
 	if err != nil {
 		return nil, err
 	}
 	out := wire.Deleted{Index: r.GetIndex()}
-	after := s.since(c, r)
+	after := s.node.StateAfter(c, r)
 	if row, _ := after.Endpoints(command.Tenant, command.Service); fsm.HasEndpoints(row.GetBody()) {
-		return &answer{body: out}, nil // sources still supply the service
+		return &rest.Response{Body: out}, nil // sources still supply the service
 	}
-	if warnings, back := c.emptiedBy(after, command.Tenant, command.Service); warnings != nil {
-		if outlivesDeletion(after, command.Tenant, command.Service) {
+	if warnings, back := emptiedBy(c, after, command.Tenant, command.Service); warnings != nil {
+		if fleetstate.OutlivesDeletion(after, command.Tenant, command.Service) {
 			for i := range warnings {
-				warnings[i].Detail += " in the control plane, but " + deletionAdvice(command.Tenant, command.Service)
+				warnings[i].Detail += " in the control plane, but " + fleetstate.DeletionAdvice(command.Tenant, command.Service)
 			}
 		}
 		out.Warnings, out.RollbackTo = &warnings, back
 	}
-	return &answer{body: out}, nil
-}
-
-// outlivesDeletion reports whether a service was deleted while it had endpoints. Envoy ignores the
-// removal of endpoints in delta xDS, so only an empty list stops its traffic.
-func outlivesDeletion(st *fsm.State, tenant, service string) bool {
-	if _, exists := st.Endpoints(tenant, service); exists {
-		return false
-	}
-	for latest := range st.PastEndpoints(tenant, service) {
-		return fsm.HasEndpoints(latest.GetEndpoints().GetBody())
-	}
-	return false
-}
-
-func deletionAdvice(tenant, service string) string {
-	return fmt.Sprintf("proxies that use delta xDS (the default) keep sending traffic to the last endpoints until they restart; "+
-		"to stop it, run: ecpctl endpoints put %s --empty --tenant %s", wire.ShellWord(service), tenant)
+	return &rest.Response{Body: out}, nil
 }
 
 // emptiedBy warns about the clusters in the caller's fleets that a service leaves without endpoints.
 // back is the number of the latest previous version that has some, or 0 if there is none or no warning.
-func (c *call) emptiedBy(st *fsm.State, tenant, service string) (warnings []wire.FieldError, back uint64) {
+func emptiedBy(c *rest.Call, st *fsm.State, tenant, service string) (warnings []wire.FieldError, back uint64) {
 	for f := range st.Fleets(tenant, "") {
-		if !c.has(f.GetName()) {
+		if !c.HasRole(f.GetName()) {
 			continue
 		}
 		for _, name := range assignment.Clusters(st, tenant, f.GetName(), map[string]bool{service: true}) {
-			if len(warnings) < maxNamed {
-				warnings = append(warnings, noEndpointsLeft(name, f.GetName()))
+			if len(warnings) < rest.MaxListed {
+				warnings = append(warnings, NoEndpointsWarning(name, f.GetName()))
 			}
 		}
 	}
@@ -274,6 +260,22 @@ func (c *call) emptiedBy(st *fsm.State, tenant, service string) (warnings []wire
 	return warnings, back
 }
 
-func noEndpointsLeft(cluster, fleet string) wire.FieldError {
+// NoEndpointsWarning returns the warning for a cluster that a write leaves without endpoints.
+func NoEndpointsWarning(cluster, fleet string) wire.FieldError {
 	return wire.FieldError{Detail: fmt.Sprintf("cluster %s of fleet %s has no endpoints left", cluster, fleet)}
+}
+
+// partsJSON tells what a service's endpoints consist of.
+func partsJSON(e *fsmpb.Endpoints) (out []wire.EndpointsPart) {
+	part := func(source string, body []byte, aside bool) {
+		addresses := assignment.Addresses(body)
+		out = append(out, wire.EndpointsPart{Source: source, Endpoints: fsm.CountEndpoints(body), Addresses: addresses, Aside: aside})
+	}
+	if own := fsm.WrittenByHand(e); own != nil {
+		part("", own.GetBody(), false)
+	}
+	for _, source := range fsm.FollowedBy(e) {
+		part(source, fsm.Found(e, source), len(e.GetAside()) > 0)
+	}
+	return out
 }

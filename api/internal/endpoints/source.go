@@ -1,4 +1,4 @@
-package api
+package endpoints
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/api/assignment"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -25,16 +27,16 @@ const (
 	maxTried = 8 * time.Second
 )
 
-func (s *Server) sourceJSON(st *fsm.State, x *fsmpb.Source, heard map[string]int64) wire.Source {
+func (s *Service) sourceJSON(st *fsm.State, x *fsmpb.Source, heard map[string]int64) wire.Source {
 	out := wire.Source{
-		Name: x.GetName(), Tenant: x.GetTenant(), SourceDefinition: definitionJSON(x.GetSpec()), Index: x.GetIndex(), At: instantJSON(x.GetAt()), By: x.GetBy(),
+		Name: x.GetName(), Tenant: x.GetTenant(), SourceDefinition: definitionJSON(x.GetSpec()), Index: x.GetIndex(), At: rest.Time(x.GetAt()), By: x.GetBy(),
 		Status: wire.SourceStatus{
 			State: strings.ToLower(x.GetStatus().GetState().String()), Detail: x.GetStatus().GetDetail(),
-			Since: nanosJSON(x.GetStatus().GetSince()), Answered: nanosJSON(heard[x.GetName()]), Services: []wire.SourceServiceStatus{},
+			Since: rest.OptionalTime(x.GetStatus().GetSince()), Answered: rest.OptionalTime(heard[x.GetName()]), Services: []wire.SourceServiceStatus{},
 		},
 	}
 	if secret, ok := st.Secret(x.GetTenant(), x.GetSpec().GetSecret()); ok {
-		out.Status.CredentialExpires = s.credentialExpiry(secret)
+		out.Status.CredentialExpires = s.deps.Secrets.CredentialExpiry(secret)
 	}
 	said := map[string]*fsmpb.SourceServiceStatus{}
 	for _, s := range x.GetStatus().GetServices() {
@@ -51,36 +53,36 @@ func (s *Server) sourceJSON(st *fsm.State, x *fsmpb.Source, heard map[string]int
 	return out
 }
 
-func listSources(s *Server, c *call, st *fsm.State) (any, error) {
-	if _, err := tenantOf(c, st); err != nil {
+func (s *Service) listSources(c *rest.Call, st *fsm.State) (any, error) {
+	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, err
 	}
-	p, err := c.page("sources")
+	p, err := c.Page("sources")
 	if err != nil {
 		return nil, err
 	}
-	heard := s.askLeader(c.ctx, maxHeard, &fsmpb.SourceQuery{Tenant: c.param("tenant")}).GetHeard()
-	return paged(p, st.Sources(c.param("tenant"), p.after), (*fsmpb.Source).GetName, nil, func(x *fsmpb.Source) wire.Source {
+	heard := s.askLeader(c.Ctx, maxHeard, &fsmpb.SourceQuery{Tenant: c.Param("tenant")}).GetHeard()
+	return rest.Paginate(p, st.Sources(c.Param("tenant"), p.After), (*fsmpb.Source).GetName, nil, func(x *fsmpb.Source) wire.Source {
 		return s.sourceJSON(st, x, heard)
 	}), nil
 }
 
-func getSource(s *Server, c *call, st *fsm.State) (any, error) {
-	if _, err := tenantOf(c, st); err != nil {
+func (s *Service) getSource(c *rest.Call, st *fsm.State) (any, error) {
+	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, err
 	}
-	row, ok := st.Source(c.param("tenant"), c.param("source"))
+	row, ok := st.Source(c.Param("tenant"), c.Param("source"))
 	if !ok {
-		return nil, refuse(wire.CodeSourceNotFound, "tenant %q has no source %q", c.param("tenant"), c.param("source"))
+		return nil, problem.New(wire.CodeSourceNotFound, "tenant %q has no source %q", c.Param("tenant"), c.Param("source"))
 	}
-	return s.sourceJSON(st, row, s.askLeader(c.ctx, maxHeard, &fsmpb.SourceQuery{Tenant: row.GetTenant()}).GetHeard()), nil
+	return s.sourceJSON(st, row, s.askLeader(c.Ctx, maxHeard, &fsmpb.SourceQuery{Tenant: row.GetTenant()}).GetHeard()), nil
 }
 
 // askLeader asks the leader about sources. Without an answer it returns nil.
-func (s *Server) askLeader(ctx context.Context, within time.Duration, q *fsmpb.SourceQuery) *fsmpb.SourceAnswer {
+func (s *Service) askLeader(ctx context.Context, within time.Duration, q *fsmpb.SourceQuery) *fsmpb.SourceAnswer {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	answers, _ := s.deps.Cluster.Gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Source{Source: q}})
+	answers, _ := s.node.Cluster.Gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Source{Source: q}})
 	for _, a := range answers {
 		if a.GetSource().GetLeads() {
 			return a.GetSource()
@@ -89,29 +91,29 @@ func (s *Server) askLeader(ctx context.Context, within time.Duration, q *fsmpb.S
 	return nil
 }
 
-func (s *Server) putSource(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) putSource(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
 	var in wire.SourcePut
-	d := decodeBody(raw, &in)
-	spec := d.source(&in, c.param("source"))
+	d := rest.DecodeBody(raw, &in)
+	spec := decodeSource(d, &in, c.Param("source"))
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	command := &fsmpb.PutSource{Tenant: c.param("tenant"), Name: c.param("source"), Spec: spec}
-	if command.Keep, command.Force, err = c.keepOrForce(); err != nil {
+	command := &fsmpb.PutSource{Tenant: c.Param("tenant"), Name: c.Param("source"), Spec: spec}
+	if command.Keep, command.Force, err = keepOrForce(c); err != nil {
 		return nil, err
 	}
-	st, err := s.confirmed(c.ctx)
+	st, err := s.node.ConfirmedState(c.Ctx)
 	if err != nil {
 		return nil, err
 	}
 	if err := checkSource(st, command); err != nil {
 		return nil, err
 	}
-	dry, err := c.flag("dry_run")
+	dry, err := c.QueryBool("dry_run")
 	if err != nil {
 		return nil, err
 	}
@@ -121,24 +123,24 @@ func (s *Server) putSource(c *call) (*answer, error) {
 	return s.writeSource(c, raw, command.Tenant, command.Name, &fsmpb.Command{Op: &fsmpb.Command_PutSource{PutSource: command}})
 }
 
-func (s *Server) writeSource(c *call, raw []byte, tenant, name string, command *fsmpb.Command) (*answer, error) {
-	r, err := s.propose(c, raw, command)
+func (s *Service) writeSource(c *rest.Call, raw []byte, tenant, name string, command *fsmpb.Command) (*rest.Response, error) {
+	r, err := s.node.Propose(c, raw, command)
 	if err != nil {
 		return nil, err
 	}
 	out := wire.SourceWritten{Name: name, Tenant: tenant, Index: r.GetIndex(), Unchanged: r.GetUnchanged()}
 	if put := command.GetPutSource(); put != nil {
-		out.Notices = lint.SourceNotices(s.deps.Cluster.State(), tenant, put.GetSpec())
+		out.Notices = lint.SourceNotices(s.node.State(), tenant, put.GetSpec())
 	}
-	return &answer{status: statusOf(r), body: out}, nil
+	return &rest.Response{Status: rest.WriteStatus(r), Body: out}, nil
 }
 
 // keepOrForce reads what to do with endpoints that only a source has found, when it no longer does.
-func (c *call) keepOrForce() (keep, force bool, err error) {
-	if keep, err = c.flag("keep"); err != nil {
+func keepOrForce(c *rest.Call) (keep, force bool, err error) {
+	if keep, err = c.QueryBool("keep"); err != nil {
 		return false, false, err
 	}
-	force, err = c.flag("force")
+	force, err = c.QueryBool("force")
 	return keep, force, err
 }
 
@@ -146,11 +148,11 @@ func (c *call) keepOrForce() (keep, force bool, err error) {
 // looks at the secret again when it connects.
 func checkSource(st *fsm.State, c *fsmpb.PutSource) error {
 	if _, there := st.Source(c.Tenant, c.Name); !there && len(slices.Collect(st.Sources(c.Tenant, ""))) >= maxSources {
-		return refuse(wire.CodeQuotaExceeded, "a tenant can have at most %d sources", maxSources)
+		return problem.New(wire.CodeQuotaExceeded, "a tenant can have at most %d sources", maxSources)
 	}
 	secret, ok := st.Secret(c.Tenant, c.Spec.GetSecret())
 	if ok && c.Spec.GetSecret() != "" && secret.GetInfo().GetFor() != c.Spec.GetAddress() {
-		return refuseAll([]wire.FieldError{{
+		return problem.InvalidBody([]wire.FieldError{{
 			Path: c.Spec.GetKind() + ".secret", Code: wire.CodeInvalid, Detail: "the secret was not stored as a credential for this source's address; store it again with: ecpctl secrets put " + c.Spec.GetSecret() + " --for " + c.Spec.GetAddress(),
 		}})
 	}
@@ -158,17 +160,17 @@ func checkSource(st *fsm.State, c *fsmpb.PutSource) error {
 }
 
 // trySource has the leader ask a source, and says what would change.
-func (s *Server) trySource(c *call, command *fsmpb.PutSource) (*answer, error) {
-	before, r, err := s.tryOut(c, &fsmpb.Command{Op: &fsmpb.Command_PutSource{PutSource: command}})
+func (s *Service) trySource(c *rest.Call, command *fsmpb.PutSource) (*rest.Response, error) {
+	before, r, err := s.node.DryRun(c, &fsmpb.Command{Op: &fsmpb.Command_PutSource{PutSource: command}})
 	if err != nil {
 		return nil, err
 	}
-	found := s.askLeader(c.ctx, maxTried, &fsmpb.SourceQuery{Tenant: command.Tenant, Ask: command.Spec})
+	found := s.askLeader(c.Ctx, maxTried, &fsmpb.SourceQuery{Tenant: command.Tenant, Ask: command.Spec})
 	switch {
 	case found == nil:
-		return nil, refuse(wire.CodeUnavailable, "cannot test the source: only the leader queries sources, and the leader is not responding")
+		return nil, problem.New(wire.CodeUnavailable, "cannot test the source: only the leader queries sources, and the leader is not responding")
 	case found.GetFailure() != "":
-		return nil, refuseAll([]wire.FieldError{{Path: command.Spec.GetKind(), Detail: found.GetFailure(), Code: wire.CodeInvalid}})
+		return nil, problem.InvalidBody([]wire.FieldError{{Path: command.Spec.GetKind(), Detail: found.GetFailure(), Code: wire.CodeInvalid}})
 	}
 	out := wire.SourceWritten{Name: command.Name, Tenant: command.Tenant, Index: before.Index(), Unchanged: r.GetUnchanged(), DryRun: true}
 	out.Notices = lint.SourceNotices(before, command.Tenant, command.Spec)
@@ -179,7 +181,7 @@ func (s *Server) trySource(c *call, command *fsmpb.PutSource) (*answer, error) {
 	for _, service := range command.Spec.GetServices() {
 		out.Services = append(out.Services, difference(before, command, service.GetName(), now[service.GetName()], found.GetFailures()[service.GetName()]))
 	}
-	return &answer{body: out}, nil
+	return &rest.Response{Body: out}, nil
 }
 
 // difference compares what a source has of a service with the endpoints that it would replace: its own, or those that were written by
@@ -213,33 +215,18 @@ func difference(st *fsm.State, c *fsmpb.PutSource, service string, now []string,
 	return out
 }
 
-func (s *Server) deleteSource(c *call) (*answer, error) {
-	command := &fsmpb.DeleteSource{Tenant: c.param("tenant"), Name: c.param("source")}
+func (s *Service) deleteSource(c *rest.Call) (*rest.Response, error) {
+	command := &fsmpb.DeleteSource{Tenant: c.Param("tenant"), Name: c.Param("source")}
 	var err error
-	if command.Keep, command.Force, err = c.keepOrForce(); err != nil {
+	if command.Keep, command.Force, err = keepOrForce(c); err != nil {
 		return nil, err
 	}
-	return s.delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteSource{DeleteSource: command}})
+	return s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteSource{DeleteSource: command}})
 }
 
-func (s *Server) releaseSource(c *call) (*answer, error) {
-	tenant, name := c.param("tenant"), c.param("source")
+func (s *Service) releaseSource(c *rest.Call) (*rest.Response, error) {
+	tenant, name := c.Param("tenant"), c.Param("source")
 	return s.writeSource(c, nil, tenant, name, &fsmpb.Command{Op: &fsmpb.Command_ReleaseSource{ReleaseSource: &fsmpb.ReleaseSource{Tenant: tenant, Name: name}}})
-}
-
-// partsJSON tells what a service's endpoints consist of.
-func partsJSON(e *fsmpb.Endpoints) (out []wire.EndpointsPart) {
-	part := func(source string, body []byte, aside bool) {
-		addresses := assignment.Addresses(body)
-		out = append(out, wire.EndpointsPart{Source: source, Endpoints: fsm.CountEndpoints(body), Addresses: addresses, Aside: aside})
-	}
-	if own := fsm.WrittenByHand(e); own != nil {
-		part("", own.GetBody(), false)
-	}
-	for _, source := range fsm.FollowedBy(e) {
-		part(source, fsm.Found(e, source), len(e.GetAside()) > 0)
-	}
-	return out
 }
 
 func pairs(of map[string]string) (out []*fsmpb.Pair) {

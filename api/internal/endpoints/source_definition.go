@@ -1,4 +1,4 @@
-package api
+package endpoints
 
 import (
 	"cmp"
@@ -6,12 +6,13 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/rest"
+	"github.com/org/envoy-control-plane/api/internal/secrets"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -34,14 +35,14 @@ const (
 	maxNameServers = 10
 )
 
-// source converts the body of a PUT.
-func (d decoder) source(in *wire.SourcePut, name string) *fsmpb.SourceSpec {
+// decodeSource converts the body of a PUT.
+func decodeSource(d *decode.Decoder, in *wire.SourcePut, name string) *fsmpb.SourceSpec {
 	if in.Name != "" && in.Name != name {
 		d.Fail(wire.CodeInvalid, "name", "must match the name in the URL path, %q", name)
 	}
 	spec := &fsmpb.SourceSpec{
-		Priority: d.priority("priority", in.Priority), Region: d.Text("region", in.Region, maxTextBytes), Zone: d.Text("zone", in.Zone, maxTextBytes),
-		KeepLast: d.keepLast("keep_last", in.KeepLast),
+		Priority: decodePriority(d, "priority", in.Priority), Region: d.Text("region", in.Region, maxTextBytes), Zone: d.Text("zone", in.Zone, maxTextBytes),
+		KeepLast: decodeKeepLast(d, "keep_last", in.KeepLast),
 	}
 	if in.DNS == nil && d.Present(kindDNS) { // "dns:" without anything
 		in.DNS = &wire.SourceDNS{}
@@ -49,26 +50,26 @@ func (d decoder) source(in *wire.SourcePut, name string) *fsmpb.SourceSpec {
 	var kinds []string
 	server := func(kind, field, address, secret, ca string) {
 		kinds = append(kinds, kind)
-		spec.Kind, spec.Secret, spec.Ca = kind, secret, d.Text(kind+".ca", ca, maxCABytes)
+		spec.Kind, spec.Secret, spec.Ca = kind, secret, d.Text(kind+".ca", ca, decode.MaxCABytes)
 		if kind == kindKubernetes && address == fsm.InCluster {
 			if spec.Address = address; secret != "" || ca != "" {
 				d.Fail(wire.CodeInvalid, kind, "address %q uses the control plane's own service account: remove the \"secret\" and \"ca\" fields", address)
 			}
 			return
 		}
-		spec.Address = d.address(decode.FieldPath(kind, field), address, kind == kindHTTP)
-		if detail := checkFreeName(secret); secret != "" && detail != "" {
+		spec.Address = secrets.DecodeAddress(d, decode.FieldPath(kind, field), address, kind == kindHTTP)
+		if detail := rest.CheckName(secret); secret != "" && detail != "" {
 			d.Fail(wire.CodeInvalidName, kind+".secret", "%s", detail)
 		}
 		if ca != "" {
-			if err := checkCA([]byte(ca)); err != nil {
+			if err := decode.CheckCA([]byte(ca)); err != nil {
 				d.Fail(wire.CodeInvalid, kind+".ca", "%v", err)
 			}
 		}
 	}
 	if x := in.Consul; x != nil {
 		server(kindConsul, "address", x.Address, x.Secret, x.CA)
-		d.scope(spec, x)
+		decodeScope(d, spec, x)
 	}
 	if x := in.Kubernetes; x != nil {
 		server(kindKubernetes, "address", x.Address, x.Secret, x.CA)
@@ -78,18 +79,18 @@ func (d decoder) source(in *wire.SourcePut, name string) *fsmpb.SourceSpec {
 	}
 	if x := in.DNS; x != nil {
 		kinds, spec.Kind = append(kinds, kindDNS), kindDNS
-		spec.Servers = d.nameServers(x.Servers)
+		spec.Servers = decodeNameServers(d, x.Servers)
 	}
 	if x := in.HTTP; x != nil {
 		server(kindHTTP, "url", x.URL, x.Secret, x.CA)
 		spec.TrailingSlash = strings.HasSuffix(x.URL, "/") && strings.Count(x.URL, "/") > 3 // not for http://host/
-		spec.EveryMs = d.every("every", cmp.Or(in.Every, x.Every))
+		spec.EveryMs = decodeEvery(d, "every", cmp.Or(in.Every, x.Every))
 	} else if in.Every != "" {
 		d.Fail(wire.CodeInvalid, "every", "only valid for sources of kind \"http\"")
 	}
 	if x := in.Nomad; x != nil {
 		server(kindNomad, "address", x.Address, x.Secret, x.CA)
-		d.scope(spec, x)
+		decodeScope(d, spec, x)
 	}
 	if len(kinds) != 1 {
 		spec.Kind = ""
@@ -102,13 +103,13 @@ func (d decoder) source(in *wire.SourcePut, name string) *fsmpb.SourceSpec {
 		if len(d.Errors) >= decode.MaxErrors {
 			break
 		}
-		spec.Services = append(spec.Services, d.sourceService(spec.Kind, name, in.Services[name]))
+		spec.Services = append(spec.Services, decodeSourceService(d, spec.Kind, name, in.Services[name]))
 	}
 	return spec
 }
 
-// scope converts the datacenter and namespace of a Consul or Nomad server.
-func (d decoder) scope(spec *fsmpb.SourceSpec, in *wire.SourceServer) {
+// decodeScope converts the datacenter and namespace of a Consul or Nomad server.
+func decodeScope(d *decode.Decoder, spec *fsmpb.SourceSpec, in *wire.SourceServer) {
 	spec.Datacenter = d.Text(spec.Kind+".datacenter", in.Datacenter, maxTextBytes)
 	spec.Namespace = d.Text(spec.Kind+".namespace", in.Namespace, maxTextBytes)
 	if spec.Kind == kindNomad && in.Datacenter != "" {
@@ -116,35 +117,21 @@ func (d decoder) scope(spec *fsmpb.SourceSpec, in *wire.SourceServer) {
 	}
 }
 
-// address returns the URL of a server without a slash at its end.
-func (d decoder) address(path, text string, withQuery bool) string {
-	u, err := url.Parse(d.Text(path, text, maxURLBytes))
-	switch {
-	case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
-		d.Fail(wire.CodeInvalid, path, "must be a URL such as https://registry.example.com:8443")
-	case u.User != nil:
-		d.Fail(wire.CodeInvalid, path, "the URL must not contain credentials: store them in a secret")
-	case u.Fragment != "" || u.RawQuery != "" && !withQuery:
-		d.Fail(wire.CodeInvalid, path, "the URL must not have a fragment, and only sources of kind \"http\" may have a query string")
-	}
-	return strings.TrimSuffix(text, "/")
-}
-
-func (d decoder) priority(path string, n uint32) uint32 {
+func decodePriority(d *decode.Decoder, path string, n uint32) uint32 {
 	if n > 128 { // Envoy takes no more
 		d.Fail(wire.CodeInvalid, path, "must be between 0 and 128, not %d", n)
 	}
 	return n
 }
 
-func (d decoder) keepLast(path, text string) string {
+func decodeKeepLast(d *decode.Decoder, path, text string) string {
 	if age, err := time.ParseDuration(text); text != "" && text != "none" && text != "forever" && (err != nil || age <= 0) {
 		d.Fail(wire.CodeInvalid, path, "must be \"none\", \"forever\" or a duration such as \"10m\", not %.100q", text)
 	}
 	return text
 }
 
-func (d decoder) every(path, text string) int64 {
+func decodeEvery(d *decode.Decoder, path, text string) int64 {
 	if text == "" {
 		return defaultEvery.Milliseconds()
 	}
@@ -155,8 +142,8 @@ func (d decoder) every(path, text string) int64 {
 	return every.Milliseconds()
 }
 
-// nameServers returns addresses with ports.
-func (d decoder) nameServers(all []string) (out []string) {
+// decodeNameServers returns addresses with ports.
+func decodeNameServers(d *decode.Decoder, all []string) (out []string) {
 	if len(all) > maxNameServers {
 		d.Fail(wire.CodeInvalid, "dns.servers", "at most %d servers are allowed", maxNameServers)
 		return nil
@@ -173,10 +160,10 @@ func (d decoder) nameServers(all []string) (out []string) {
 	return out
 }
 
-// sourceService converts one service. Fields that mean nothing for a kind are mistakes.
-func (d decoder) sourceService(kind, name string, in wire.SourceService) *fsmpb.SourceService {
+// decodeSourceService converts one service. Fields that mean nothing for a kind are mistakes.
+func decodeSourceService(d *decode.Decoder, kind, name string, in wire.SourceService) *fsmpb.SourceService {
 	at := decode.FieldPath("services", name)
-	if detail := checkFreeName(name); detail != "" {
+	if detail := rest.CheckName(name); detail != "" {
 		d.Fail(wire.CodeInvalidName, at, "%s", detail)
 	}
 	for _, f := range []struct {
@@ -205,10 +192,10 @@ func (d decoder) sourceService(kind, name string, in wire.SourceService) *fsmpb.
 	}
 	out := &fsmpb.SourceService{
 		Name: name, Service: in.Service, Host: in.Host, Srv: in.SRV, Where: pairs(in.Where), Port: string(in.Port), Tag: in.Tag, Filter: in.Filter,
-		Priority: in.Priority, Weight: in.Weight, Region: in.Region, Zone: in.Zone, KeepLast: d.keepLast(decode.FieldPath(at, "keep_last"), in.KeepLast),
+		Priority: in.Priority, Weight: in.Weight, Region: in.Region, Zone: in.Zone, KeepLast: decodeKeepLast(d, decode.FieldPath(at, "keep_last"), in.KeepLast),
 	}
 	if in.Priority != nil {
-		d.priority(decode.FieldPath(at, "priority"), *in.Priority)
+		decodePriority(d, decode.FieldPath(at, "priority"), *in.Priority)
 	}
 	return out
 }

@@ -1,6 +1,8 @@
-package api
+package fleets
 
 import (
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -8,36 +10,36 @@ import (
 )
 
 // listDocuments lists the documents of a revision by ID, with their status.
-func listDocuments(s *Server, c *call, st *fsm.State) (any, error) {
+func (s *Service) listDocuments(c *rest.Call, st *fsm.State) (any, error) {
 	p, rev, err := s.revisionPage(c, st, "documents")
 	if err != nil {
 		return nil, err
 	}
-	c.setRevisionHeader(rev)
-	statuses, err := s.translations.Statuses(c.ctx, st, rev)
+	setRevisionHeader(c, rev)
+	statuses, err := s.deps.Translations.Statuses(c.Ctx, st, rev)
 	if err != nil {
 		return nil, err
 	}
 	isDocument := func(url string) bool { return url == fsm.TypeDocument }
-	return resourcePage(p, rev, isDocument, func(res *fsmpb.Resource) (marshalled, error) {
+	return resourcePage(p, rev, isDocument, func(res *fsmpb.Resource) (rest.RawItem, error) {
 		object, err := statuses.Object(res)
-		return marshalled(object), err
+		return rest.RawItem(object), err
 	})
 }
 
-func getDocument(s *Server, c *call, st *fsm.State) (any, error) {
-	rev, err := s.queriedRevision(c, st)
+func (s *Service) getDocument(c *rest.Call, st *fsm.State) (any, error) {
+	rev, err := s.QueriedRevision(c, st)
 	if err != nil {
 		return nil, err
 	}
-	c.setRevisionHeader(rev)
-	id := c.param("id")
+	setRevisionHeader(c, rev)
+	id := c.Param("id")
 	res, ok := rev.Resource(fsm.TypeDocument, id)
 	if !ok {
-		closest := lint.ClosestName(id, mapped(rev.Resources(fsm.TypeDocument), (*fsmpb.Resource).GetName))
-		return nil, refuse(wire.CodeDocumentNotFound, "fleet %q has no document %q%s", c.param("fleet"), id, lint.Suggestion(closest))
+		closest := lint.ClosestName(id, rest.MapSeq(rev.Resources(fsm.TypeDocument), (*fsmpb.Resource).GetName))
+		return nil, problem.New(wire.CodeDocumentNotFound, "fleet %q has no document %q%s", c.Param("fleet"), id, lint.Suggestion(closest))
 	}
-	statuses, err := s.translations.Statuses(c.ctx, st, rev)
+	statuses, err := s.deps.Translations.Statuses(c.Ctx, st, rev)
 	if err != nil {
 		return nil, err
 	}

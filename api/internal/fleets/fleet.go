@@ -1,4 +1,4 @@
-package api
+package fleets
 
 import (
 	"cmp"
@@ -8,27 +8,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/api/internal/pipeline"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
-
-// fleetOf returns the fleet in the request path.
-func fleetOf(c *call, st *fsm.State) (*fsmpb.Fleet, error) {
-	if _, err := tenantOf(c, st); err != nil {
-		return nil, err
-	}
-	f, ok := st.Fleet(c.param("tenant"), c.param("fleet"))
-	if !ok {
-		return nil, errNoFleet(c.param("tenant"), c.param("fleet"))
-	}
-	return f, nil
-}
-
-func errNoFleet(tenant, fleet string) error {
-	return refuse(wire.CodeFleetNotFound, "tenant %q has no fleet %q", tenant, fleet)
-}
 
 // headcount holds the proxy counts of a fleet.
 type headcount struct{ all, connected, rejected int }
@@ -47,23 +33,23 @@ func countProxies(st *fsm.State, f *fsmpb.Fleet) (n headcount) {
 	return n
 }
 
-func (s *Server) fleetJSON(ctx context.Context, st *fsm.State, f *fsmpb.Fleet, n headcount) wire.Fleet {
+func (s *Service) fleetJSON(ctx context.Context, st *fsm.State, f *fsmpb.Fleet, n headcount) wire.Fleet {
 	last, _ := st.Rollout(f.GetTenant(), f.GetName(), 0)
 	out := wire.Fleet{
 		Name: f.GetName(), Tenant: f.GetTenant(), Revision: f.GetRevision(), Index: f.GetIndex(),
-		Stable: f.GetProof().GetStable(), State: rolloutState(last), Reason: cmp.Or(siteReason(st, last), waitsFor(last, n)),
-		Labels: labelsJSON(f.GetLabels()), Settings: settingsJSON(f.GetSettings()),
+		Stable: f.GetProof().GetStable(), State: rolloutState(last), Reason: cmp.Or(SiteReason(st, last), waitsFor(last, n)),
+		Labels: rest.LabelsJSON(f.GetLabels()), Settings: settingsJSON(f.GetSettings()),
 		Proxies: n.all, Connected: n.connected, Rejected: n.rejected,
-		NeedsRetranslation: s.translations.NeedsRetranslation(ctx, st, f.GetTenant(), f.GetName()),
+		NeedsRetranslation: s.deps.Translations.NeedsRetranslation(ctx, st, f.GetTenant(), f.GetName()),
 	}
-	if result := cmp.Or(culpritOf(st, last), last).GetSites().GetResult(); result >= fsmpb.SiteCheck_SUSPECT && out.State != wire.RolloutDegraded {
+	if result := cmp.Or(CulpritOf(st, last), last).GetSites().GetResult(); result >= fsmpb.SiteCheck_SUSPECT && out.State != wire.RolloutDegraded {
 		out.SiteFinding = strings.ToLower(result.String())
 	}
 	if last.GetProxy() != "" && out.Reason == last.GetReason() {
 		out.Reason = s.explainedRollout(ctx, st, last).Reason
 	}
 	if newest, ok := st.Revision(f.GetTenant(), f.GetName(), f.GetRevision()); ok {
-		out.Changed = &wire.FleetChange{At: instantJSON(newest.Info.GetAt()), By: newest.Info.GetBy(), Message: newest.Info.GetMessage()}
+		out.Changed = &wire.FleetChange{At: rest.Time(newest.Info.GetAt()), By: newest.Info.GetBy(), Message: newest.Info.GetMessage()}
 	}
 	return out
 }
@@ -81,17 +67,17 @@ var changeModes = [...]string{
 
 func settingsJSON(s *fsmpb.FleetSettings) wire.FleetSettings {
 	return wire.FleetSettings{
-		RevisionHistoryLimit: s.GetRevisionHistoryLimit(), Strategy: strategyJSON(s.GetStrategy()), SiteCheck: siteCheckModes[s.GetSiteCheck()],
+		RevisionHistoryLimit: s.GetRevisionHistoryLimit(), Strategy: pipeline.StrategyJSON(s.GetStrategy()), SiteCheck: siteCheckModes[s.GetSiteCheck()],
 		Probe: probeModes[s.GetProbe()], Changes: changeModes[s.GetChanges()],
 	}
 }
 
-func getFleet(s *Server, c *call, st *fsm.State) (any, error) {
-	f, err := fleetOf(c, st)
+func (s *Service) getFleet(c *rest.Call, st *fsm.State) (any, error) {
+	f, err := rest.FleetOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	return s.fleetJSON(c.ctx, st, f, countProxies(st, f)), nil
+	return s.fleetJSON(c.Ctx, st, f, countProxies(st, f)), nil
 }
 
 // maxHistoryLimit is the revision_history_limit setting of a fleet. A higher value gets
@@ -102,9 +88,9 @@ const maxHistoryLimit = 10_000
 // omits are left unchanged.
 func decodeFleet(raw []byte, to *fsmpb.PutFleet) error {
 	var in wire.FleetPatch
-	d := decodeBody(raw, &in)
+	d := rest.DecodeBody(raw, &in)
 	if in.Labels != nil {
-		to.Labels = d.labels(in.Labels)
+		to.Labels = decodeLabels(d, in.Labels)
 	}
 	if s := in.Settings; s != nil {
 		to.Settings = cmp.Or(to.Settings, &fsmpb.FleetSettings{})
@@ -114,7 +100,7 @@ func decodeFleet(raw []byte, to *fsmpb.PutFleet) error {
 			}
 		}
 		if s.Strategy != nil {
-			to.Settings.Strategy = d.strategy("settings.strategy", s.Strategy)
+			to.Settings.Strategy = pipeline.DecodeStrategy(d, "settings.strategy", s.Strategy)
 		}
 		if s.SiteCheck != nil {
 			to.Settings.SiteCheck = fsmpb.SiteCheck_Mode(slices.Index(siteCheckModes[:], *s.SiteCheck))
@@ -145,25 +131,25 @@ func decodeFleet(raw []byte, to *fsmpb.PutFleet) error {
 	return d.Err()
 }
 
-func (s *Server) putFleet(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) putFleet(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
-	return s.writeFleet(c, raw, &fsmpb.PutFleet{Tenant: c.param("tenant"), Name: c.param("fleet")})
+	return s.writeFleet(c, raw, &fsmpb.PutFleet{Tenant: c.Param("tenant"), Name: c.Param("fleet")})
 }
 
 // patchFleet changes the fields in the body and keeps the rest.
-func (s *Server) patchFleet(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) patchFleet(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
-	st, err := s.confirmed(c.ctx)
+	st, err := s.node.ConfirmedState(c.Ctx)
 	if err != nil {
 		return nil, err
 	}
-	f, err := fleetOf(c, st)
+	f, err := rest.FleetOf(c, st)
 	if err != nil {
 		return nil, err
 	}
@@ -178,48 +164,48 @@ func (s *Server) patchFleet(c *call) (*answer, error) {
 }
 
 // writeFleet applies the body to command, proposes it, and responds with the resulting fleet.
-func (s *Server) writeFleet(c *call, raw []byte, command *fsmpb.PutFleet) (*answer, error) {
+func (s *Service) writeFleet(c *rest.Call, raw []byte, command *fsmpb.PutFleet) (*rest.Response, error) {
 	if err := decodeFleet(raw, command); err != nil {
 		return nil, err
 	}
-	now := s.deps.Cluster.State()
+	now := s.node.State()
 	omitted := command.GetSettings().GetSiteCheck() == 0 && now.FeatureLevel() >= fsm.LevelSites
 	// The controller's default is set here, because older controllers do not know the setting.
 	if _, exists := now.Fleet(command.Tenant, command.Name); omitted && !exists && command.Labels[kinds.LabelManagedBy] != "" {
 		command.Settings = cmp.Or(command.Settings, &fsmpb.FleetSettings{})
 		command.Settings.SiteCheck = fsmpb.SiteCheck_REPORT
 	}
-	r, err := s.propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: command}})
+	r, err := s.node.Propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: command}})
 	if err != nil {
 		return nil, err
 	}
 	labels, settings := command.Labels, settingsJSON(command.Settings)
 	keepsMode := settings.Probe == "" || settings.Changes == ""
 	if command.Keep != nil {
-		st, err := s.deps.Cluster.WaitApplied(c.ctx, r.GetIndex())
+		st, err := s.node.Cluster.WaitApplied(c.Ctx, r.GetIndex())
 		if err != nil {
-			return nil, s.outcomeUnknown(c, err)
+			return nil, s.node.OutcomeUnknown(c, err)
 		}
 		f, _ := st.Fleet(command.Tenant, command.Name)
 		labels, settings = f.GetLabels(), settingsJSON(f.GetSettings())
 	} else if omitted || keepsMode && now.FeatureLevel() >= fsm.LevelProbes {
-		f, _ := s.since(c, r).Fleet(command.Tenant, command.Name)
+		f, _ := s.node.StateAfter(c, r).Fleet(command.Tenant, command.Name)
 		settings.SiteCheck = cmp.Or(settings.SiteCheck, siteCheckModes[f.GetSettings().GetSiteCheck()])
 		settings.Probe = cmp.Or(settings.Probe, probeModes[f.GetSettings().GetProbe()])
 		settings.Changes = cmp.Or(settings.Changes, changeModes[f.GetSettings().GetChanges()])
 	}
-	return &answer{status: statusOf(r), body: wire.FleetWritten{
+	return &rest.Response{Status: rest.WriteStatus(r), Body: wire.FleetWritten{
 		Name: command.Name, Tenant: command.Tenant, Revision: r.GetRevision(), Index: r.GetIndex(),
-		Labels: labelsJSON(labels), Settings: settings, Unchanged: r.GetUnchanged(),
+		Labels: rest.LabelsJSON(labels), Settings: settings, Unchanged: r.GetUnchanged(),
 	}}, nil
 }
 
-func (s *Server) deleteFleet(c *call) (*answer, error) {
-	force, err := c.flag("force")
+func (s *Service) deleteFleet(c *rest.Call) (*rest.Response, error) {
+	force, err := c.QueryBool("force")
 	if err != nil {
 		return nil, err
 	}
-	return s.delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteFleet{
-		DeleteFleet: &fsmpb.DeleteFleet{Tenant: c.param("tenant"), Name: c.param("fleet"), Force: force},
+	return s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteFleet{
+		DeleteFleet: &fsmpb.DeleteFleet{Tenant: c.Param("tenant"), Name: c.Param("fleet"), Force: force},
 	}})
 }

@@ -1,15 +1,15 @@
-package api
+package fleets
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"iter"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -52,6 +52,9 @@ func urgency(last *fsmpb.Rollout, n headcount) int {
 	}
 }
 
+// NeedsOperator reports whether a rollout has paused, has failed or has broken a site.
+func NeedsOperator(r *fsmpb.Rollout) bool { return urgency(r, headcount{}) <= urgencyPaused }
+
 // fleetFilter selects fleets of a list. The zero value selects all.
 type fleetFilter struct {
 	words []string
@@ -60,14 +63,22 @@ type fleetFilter struct {
 	name string
 }
 
-func (c *call) fleetFilter() fleetFilter {
-	f := fleetFilter{words: strings.Fields(strings.ToLower(c.query.Get("search")))}
-	if f.name = c.query.Get("endpoints"); f.name != "" {
+func fleetFilterOf(c *rest.Call) fleetFilter {
+	f := fleetFilter{words: strings.Fields(strings.ToLower(c.Query.Get("search")))}
+	if f.name = c.Query.Get("endpoints"); f.name != "" {
 		f.kind = fsmpb.Reference_ENDPOINTS
-	} else if f.name = c.query.Get("secret"); f.name != "" {
+	} else if f.name = c.Query.Get("secret"); f.name != "" {
 		f.kind = fsmpb.Reference_SECRET
 	}
 	return f
+}
+
+// uses names the resources in service that refer to what the filter asks for.
+func (q fleetFilter) uses(st *fsm.State, f *fsmpb.Fleet) []wire.ResourceKey {
+	if q.name == "" {
+		return nil
+	}
+	return fleetstate.Referrers(st, f, q.kind, q.name)
 }
 
 func (q fleetFilter) selects(st *fsm.State, f *fsmpb.Fleet, n headcount) bool {
@@ -89,49 +100,31 @@ func (q fleetFilter) selects(st *fsm.State, f *fsmpb.Fleet, n headcount) bool {
 	return !slices.ContainsFunc(q.words, func(word string) bool { return !strings.Contains(text, word) })
 }
 
-// uses names the resources in service that refer to what the filter asks for.
-func (q fleetFilter) uses(st *fsm.State, f *fsmpb.Fleet) []wire.ResourceKey {
-	if q.name == "" {
-		return nil
-	}
-	keys := map[wire.ResourceKey]bool{} // a resource may differ between revisions in service
-	for _, res := range st.InService(f.GetTenant(), f.GetName(), "") {
-		if fsm.Refers(res, q.kind, q.name) {
-			if keys[wire.ResourceKey{Type: fsm.ShortType(res.GetTypeUrl()), Name: res.GetName()}] = true; len(keys) == maxNamed {
-				break
-			}
-		}
-	}
-	return slices.SortedFunc(maps.Keys(keys), func(a, b wire.ResourceKey) int {
-		return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name))
-	})
-}
-
 // maxFleetListTime is the time after which a page of fleets ends early. After a restart, a node must
 // translate each fleet that has documents once, and clients should not time out meanwhile.
 const maxFleetListTime = 5 * time.Second
 
-func listFleets(s *Server, c *call, st *fsm.State) (any, error) {
-	t, err := tenantOf(c, st)
+func (s *Service) listFleets(c *rest.Call, st *fsm.State) (any, error) {
+	t, err := rest.TenantOf(c, st)
 	if err != nil {
 		return nil, err
 	}
 	kind, attention := "fleets", false
-	switch c.query.Get("order") {
+	switch c.Query.Get("order") {
 	case "", "name":
 	case "attention":
 		kind, attention = "fleets by attention", true
 	default:
-		return nil, refuseParameter("order", "must be \"name\" or \"attention\"")
+		return nil, problem.InvalidParameter("order", "must be \"name\" or \"attention\"")
 	}
-	p, err := c.page(kind)
+	p, err := c.Page(kind)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, maxFleetListTime)
+	ctx, cancel := context.WithTimeout(c.Ctx, maxFleetListTime)
 	defer cancel()
-	p.call.ctx = ctx
-	counted, filter := map[string]headcount{}, c.fleetFilter()
+	p.Call.Ctx = ctx
+	counted, filter := map[string]headcount{}, fleetFilterOf(c)
 	count := func(f *fsmpb.Fleet) headcount {
 		n, ok := counted[f.GetName()]
 		if !ok {
@@ -140,40 +133,18 @@ func listFleets(s *Server, c *call, st *fsm.State) (any, error) {
 		}
 		return n
 	}
-	keep := func(f *fsmpb.Fleet) bool { return c.has(f.GetName()) && filter.selects(st, f, count(f)) }
+	keep := func(f *fsmpb.Fleet) bool { return c.HasRole(f.GetName()) && filter.selects(st, f, count(f)) }
 	item := func(f *fsmpb.Fleet) wire.Fleet {
-		out := s.fleetJSON(c.ctx, st, f, count(f))
+		out := s.fleetJSON(c.Ctx, st, f, count(f))
 		out.Uses = filter.uses(st, f)
 		return out
 	}
 	if !attention {
-		return paged(p, st.Fleets(t.GetName(), p.after), (*fsmpb.Fleet).GetName, keep, item), nil
+		return rest.Paginate(p, st.Fleets(t.GetName(), p.After), (*fsmpb.Fleet).GetName, keep, item), nil
 	}
 	place := func(f *fsmpb.Fleet) string {
 		last, _ := st.Rollout(f.GetTenant(), f.GetName(), 0)
 		return fmt.Sprint(urgency(last, count(f)), " ", f.GetName())
 	}
-	return paged(p, sortedAfter(p.after, st.Fleets(t.GetName(), ""), place), place, keep, item), nil
-}
-
-// sortedAfter returns the rows whose key comes after another, by their keys.
-func sortedAfter[Row any](after string, rows iter.Seq[Row], key func(Row) string) iter.Seq[Row] {
-	type keyed struct {
-		key string
-		row Row
-	}
-	var all []keyed
-	for row := range rows {
-		if k := key(row); k > after {
-			all = append(all, keyed{k, row})
-		}
-	}
-	slices.SortFunc(all, func(a, b keyed) int { return cmp.Compare(a.key, b.key) })
-	return func(yield func(Row) bool) {
-		for _, k := range all {
-			if !yield(k.row) {
-				return
-			}
-		}
-	}
+	return rest.Paginate(p, rest.SortedAfter(p.After, st.Fleets(t.GetName(), ""), place), place, keep, item), nil
 }

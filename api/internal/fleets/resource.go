@@ -1,4 +1,4 @@
-package api
+package fleets
 
 import (
 	"encoding/json"
@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -16,10 +18,10 @@ import (
 // revisionOf returns the fleet's revision n, the current one for 0; nil when the fleet
 // has none. Revisions that the state no longer has, also of deleted fleets, come from
 // the archive.
-func (s *Server) revisionOf(c *call, st *fsm.State, n uint64) (*fsm.Revision, error) {
-	f, err := fleetOf(c, st)
+func (s *Service) revisionOf(c *rest.Call, st *fsm.State, n uint64) (*fsm.Revision, error) {
+	f, err := rest.FleetOf(c, st)
 	if err != nil {
-		if problemOf(err).Code == wire.CodeFleetNotFound {
+		if problem.From(err).Code == wire.CodeFleetNotFound {
 			return s.pastRevision(c, n, err)
 		}
 		return nil, err
@@ -29,7 +31,7 @@ func (s *Server) revisionOf(c *call, st *fsm.State, n uint64) (*fsm.Revision, er
 	}
 	r, ok := st.Revision(f.GetTenant(), f.GetName(), n)
 	if !ok {
-		err := refuse(wire.CodeRevisionNotFound,
+		err := problem.New(wire.CodeRevisionNotFound,
 			"fleet %q has no revision %d in memory; its latest revision is %d", f.GetName(), n, f.GetRevision())
 		if n > f.GetRevision() {
 			return nil, err
@@ -39,9 +41,10 @@ func (s *Server) revisionOf(c *call, st *fsm.State, n uint64) (*fsm.Revision, er
 	return r, nil
 }
 
-// queriedRevision is revisionOf for the query parameter "revision".
-func (s *Server) queriedRevision(c *call, st *fsm.State) (*fsm.Revision, error) {
-	n, err := c.number("revision")
+// QueriedRevision returns the revision that the query parameter "revision" names, or else the
+// current one. It returns nil for a fleet without revisions.
+func (s *Service) QueriedRevision(c *rest.Call, st *fsm.State) (*fsm.Revision, error) {
+	n, err := c.QueryUint("revision")
 	if err != nil {
 		return nil, err
 	}
@@ -50,16 +53,16 @@ func (s *Server) queriedRevision(c *call, st *fsm.State) (*fsm.Revision, error) 
 
 // setRevisionHeader names the revision that a response shows; rev is nil for an empty fleet. A separate
 // read of the fleet could return a later revision, and expect_revision would then miss a change.
-func (c *call) setRevisionHeader(rev *fsm.Revision) {
+func setRevisionHeader(c *rest.Call, rev *fsm.Revision) {
 	var n uint64
 	if rev != nil {
 		n = rev.Info.GetRevision()
 	}
-	c.w.Header().Set(wire.HeaderRevision, strconv.FormatUint(n, 10))
+	c.Writer.Header().Set(wire.HeaderRevision, strconv.FormatUint(n, 10))
 }
 
-func (s *Server) resourceJSON(res *fsmpb.Resource) (wire.Resource, error) {
-	message, err := s.message(res)
+func (s *Service) resourceJSON(res *fsmpb.Resource) (wire.Resource, error) {
+	message, err := rest.MessageJSON(s.deps.Resources, res)
 	if err != nil {
 		return wire.Resource{}, err
 	}
@@ -73,22 +76,9 @@ func (s *Server) resourceJSON(res *fsmpb.Resource) (wire.Resource, error) {
 	return out, nil
 }
 
-// typeParam returns the type URL of a type that a client names.
-func typeParam(path, name string) (string, error) {
-	if name != "" && !plausibleType(name) {
-		p := refuse(wire.CodeUnknownType, "%q is neither a short type name (such as \"cluster\") nor a type URL", name)
-		p.Errors = []wire.FieldError{{Path: path, Detail: p.Detail}}
-		return "", p
-	}
-	if name == "" {
-		return "", nil
-	}
-	return fsm.TypeURL(name), nil
-}
-
 // listResources lists the Envoy resources of a revision.
-func listResources(s *Server, c *call, st *fsm.State) (any, error) {
-	url, err := typeParam("query.type", c.query.Get("type"))
+func (s *Service) listResources(c *rest.Call, st *fsm.State) (any, error) {
+	url, err := rest.ParseType("query.type", c.Query.Get("type"))
 	if err != nil {
 		return nil, err
 	}
@@ -96,23 +86,23 @@ func listResources(s *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.setRevisionHeader(rev)
+	setRevisionHeader(c, rev)
 	return resourcePage(p, rev, func(t string) bool { return fsm.IsServed(t) && (url == "" || t == url) }, s.resourceJSON)
 }
 
 // revisionPage returns the requested page of a list of a revision's contents, and that revision.
 // All pages show the same revision, because the cursor contains its number.
-func (s *Server) revisionPage(c *call, st *fsm.State, kind string) (page, *fsm.Revision, error) {
-	n, err := c.number("revision")
+func (s *Service) revisionPage(c *rest.Call, st *fsm.State, kind string) (rest.Page, *fsm.Revision, error) {
+	n, err := c.QueryUint("revision")
 	if err != nil {
-		return page{}, nil, err
+		return rest.Page{}, nil, err
 	}
-	p, err := c.page(kind)
+	p, err := c.Page(kind)
 	if err != nil {
-		return page{}, nil, err
+		return rest.Page{}, nil, err
 	}
 	var number string
-	number, p.after, _ = strings.Cut(p.after, "\x00")
+	number, p.After, _ = strings.Cut(p.After, "\x00")
 	if paged, err := strconv.ParseUint(number, 10, 64); err == nil && n == 0 {
 		n = paged
 	}
@@ -122,14 +112,14 @@ func (s *Server) revisionPage(c *call, st *fsm.State, kind string) (page, *fsm.R
 
 // resourcePage encodes a page from revisionPage with the resources of the selected types.
 func resourcePage[Item any](
-	p page, rev *fsm.Revision, selected func(url string) bool, item func(*fsmpb.Resource) (Item, error),
+	p rest.Page, rev *fsm.Revision, selected func(url string) bool, item func(*fsmpb.Resource) (Item, error),
 ) (json.RawMessage, error) {
 	key := func(res *fsmpb.Resource) string {
 		return fmt.Sprintf("%d\x00%s", rev.Info.GetRevision(), sortKey(res))
 	}
-	rows, next := take(p, resourcesAfter(rev, selected, p.after), key, nil)
-	return encode(p, rows, next, key, func(res *fsmpb.Resource) (Item, error) {
-		p.call.chargeMessage(res.GetBody())
+	rows, next := rest.TakePage(p, resourcesAfter(rev, selected, p.After), key, nil)
+	return rest.EncodePage(p, rows, next, key, func(res *fsmpb.Resource) (Item, error) {
+		p.Call.ChargeMessage(res.GetBody())
 		return item(res)
 	})
 }
@@ -158,21 +148,37 @@ func resourcesAfter(rev *fsm.Revision, selected func(url string) bool, after str
 	}
 }
 
-func getResource(s *Server, c *call, st *fsm.State) (any, error) {
-	url, err := typeParam("path.type", c.param("type"))
+func (s *Service) getResource(c *rest.Call, st *fsm.State) (any, error) {
+	url, err := rest.ParseType("path.type", c.Param("type"))
 	if err != nil {
 		return nil, err
 	}
-	rev, err := s.queriedRevision(c, st)
+	rev, err := s.QueriedRevision(c, st)
 	if err != nil {
 		return nil, err
 	}
-	c.setRevisionHeader(rev)
-	res, ok := rev.Resource(url, c.param("name"))
+	setRevisionHeader(c, rev)
+	res, ok := rev.Resource(url, c.Param("name"))
 	if !ok || !fsm.IsServed(url) {
-		return nil, refuse(wire.CodeResourceNotFound, "fleet %q has no %s %q",
-			c.param("fleet"), fsm.ShortType(url), c.param("name"))
+		return nil, problem.New(wire.CodeResourceNotFound, "fleet %q has no %s %q",
+			c.Param("fleet"), fsm.ShortType(url), c.Param("name"))
 	}
-	c.chargeMessage(res.GetBody())
+	c.ChargeMessage(res.GetBody())
 	return s.resourceJSON(res)
+}
+
+// pastRevision returns a revision that the state no longer holds from the archive. err
+// is the answer without an archive.
+func (s *Service) pastRevision(c *rest.Call, n uint64, err error) (*fsm.Revision, error) {
+	if s.deps.Archive == nil || n == 0 {
+		return nil, err
+	}
+	r, missing := s.deps.Archive.Revision(c.Ctx, c.Param("tenant"), c.Param("fleet"), n)
+	switch {
+	case missing == nil:
+		return r, nil
+	case fsm.CodeOf(missing) == fsm.CodeRevisionNotFound && problem.From(err).Code == wire.CodeFleetNotFound:
+		return nil, err
+	}
+	return nil, s.node.ArchiveError(c, missing)
 }

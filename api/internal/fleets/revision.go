@@ -1,54 +1,46 @@
-package api
+package fleets
 
 import (
 	"strconv"
-	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// instantJSON turns log time into a time, the zero time for none.
-func instantJSON(ns int64) time.Time {
-	if ns == 0 {
-		return time.Time{}
-	}
-	return time.Unix(0, ns).UTC()
-}
-
 func revisionJSON(info *fsmpb.Revision) wire.Revision {
 	out := wire.Revision{
-		Revision: info.GetRevision(), Index: info.GetIndex(), At: instantJSON(info.GetAt()),
+		Revision: info.GetRevision(), Index: info.GetIndex(), At: rest.Time(info.GetAt()),
 		By: info.GetBy(), Message: info.GetMessage(), RollbackOf: info.GetRollbackOf(), RevertOf: info.GetRevertOf(),
 	}
-	out.Changed, out.Documents = changesJSON(info.GetChanged())
+	out.Changed, out.Documents = ChangesJSON(info.GetChanged())
 	return out
 }
 
 // listRevisions shows the revisions in memory, newest first.
-func listRevisions(_ *Server, c *call, st *fsm.State) (any, error) {
-	f, err := fleetOf(c, st)
+func listRevisions(c *rest.Call, st *fsm.State) (any, error) {
+	f, err := rest.FleetOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	p, err := c.page("revisions")
+	p, err := c.Page("revisions")
 	if err != nil {
 		return nil, err
 	}
-	before, _ := strconv.ParseUint(p.after, 10, 64) // "" is from the newest
+	before, _ := strconv.ParseUint(p.After, 10, 64) // "" is from the newest
 	key := func(r *fsm.Revision) string { return strconv.FormatUint(r.Info.GetRevision(), 10) }
-	return paged(p, st.Revisions(f.GetTenant(), f.GetName(), before), key, nil,
+	return rest.Paginate(p, st.Revisions(f.GetTenant(), f.GetName(), before), key, nil,
 		func(r *fsm.Revision) wire.Revision { return revisionJSON(r.Info) }), nil
 }
 
 // revisionParam returns the revision that the path names.
-func (s *Server) revisionParam(c *call, st *fsm.State) (*fsm.Revision, error) {
-	n, _ := strconv.ParseUint(c.param("revision"), 10, 64) // checkNames has checked it
+func (s *Service) revisionParam(c *rest.Call, st *fsm.State) (*fsm.Revision, error) {
+	n, _ := strconv.ParseUint(c.Param("revision"), 10, 64) // the server has checked it
 	return s.revisionOf(c, st, n)
 }
 
-func getRevision(s *Server, c *call, st *fsm.State) (any, error) {
+func (s *Service) getRevision(c *rest.Call, st *fsm.State) (any, error) {
 	rev, err := s.revisionParam(c, st)
 	if err != nil {
 		return nil, err
@@ -65,8 +57,8 @@ func getRevision(s *Server, c *call, st *fsm.State) (any, error) {
 
 // diffRevisions compares a revision with the one before, or with the one in from; 0 is
 // the empty fleet.
-func diffRevisions(s *Server, c *call, st *fsm.State) (any, error) {
-	content, err := c.flag("content")
+func (s *Service) diffRevisions(c *rest.Call, st *fsm.State) (any, error) {
+	content, err := c.QueryBool("content")
 	if err != nil {
 		return nil, err
 	}
@@ -75,8 +67,8 @@ func diffRevisions(s *Server, c *call, st *fsm.State) (any, error) {
 		return nil, err
 	}
 	n := to.Info.GetRevision() - 1
-	if c.query.Has("from") {
-		if n, err = c.number("from"); err != nil {
+	if c.Query.Has("from") {
+		if n, err = c.QueryUint("from"); err != nil {
 			return nil, err
 		}
 	}
@@ -87,9 +79,9 @@ func diffRevisions(s *Server, c *call, st *fsm.State) (any, error) {
 		}
 	}
 	out := wire.Diff{From: n, To: to.Info.GetRevision()}
-	out.Changed, out.Documents = changesJSON(fsm.Diff(from, to))
+	out.Changed, out.Documents = ChangesJSON(fsm.Diff(from, to))
 	if content {
-		if err := s.fill(c, from, to, out.Documents, out.Changed); err != nil {
+		if err := s.AddContent(c, from, to, out.Documents, out.Changed); err != nil {
 			return nil, err
 		}
 	}

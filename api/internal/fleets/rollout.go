@@ -1,4 +1,4 @@
-package api
+package fleets
 
 import (
 	"context"
@@ -8,7 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/internal/review"
+	"github.com/org/envoy-control-plane/api/internal/pipeline"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/proxies"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -26,34 +29,34 @@ const maxConfirmEnd = time.Second
 
 // getRollout shows the present or last rollout. The nodes are asked how far its step is. The counts of past
 // steps are in the state, with the leader's verdicts.
-func getRollout(s *Server, c *call, st *fsm.State) (any, error) {
-	f, err := fleetOf(c, st)
+func (s *Service) getRollout(c *rest.Call, st *fsm.State) (any, error) {
+	f, err := rest.FleetOf(c, st)
 	if err != nil {
 		return nil, err
 	}
 	r, ok := st.Rollout(f.GetTenant(), f.GetName(), 0)
 	if !ok {
-		p := refuse(wire.CodeNoRollout, "fleet %q has no rollouts yet", f.GetName())
+		p := problem.New(wire.CodeNoRollout, "fleet %q has no rollouts yet", f.GetName())
 		p.Status = http.StatusNotFound
 		return nil, p
 	}
-	out := s.explainedRollout(c.ctx, st, r)
-	if err := s.qualify(c.ctx, f, &out); err != nil {
+	out := s.explainedRollout(c.Ctx, st, r)
+	if err := s.qualify(c.Ctx, f, &out); err != nil {
 		return nil, err
 	}
 	isOver := r.GetSpreadAt() > 0 || r.GetEndedAt() > 0
 	if isOver || fsm.IsQueued(r) {
 		return out, nil
 	}
-	of := target{f.GetTenant(), f.GetName(), r.GetTo()}
-	now, err := s.steps.do(c.ctx, of, func(ctx context.Context) wire.RolloutStep { return s.countStep(ctx, of) })
+	of := proxies.Target{Tenant: f.GetTenant(), Fleet: f.GetName(), Revision: r.GetTo()}
+	now, err := s.steps.Do(c.Ctx, of, func(ctx context.Context) wire.RolloutStep { return s.countStep(ctx, of) })
 	if err != nil {
 		return nil, err
 	}
 	// The nodes also count no proxies if the rollout has just failed. Clients must not mistake that
 	// for an empty fleet, for which they stop waiting.
 	if now.Proxies == 0 {
-		if ended, ok := s.endedRollout(c.ctx, of); ok {
+		if ended, ok := s.endedRollout(c.Ctx, of); ok {
 			return ended, nil
 		}
 	}
@@ -64,14 +67,14 @@ func getRollout(s *Server, c *call, st *fsm.State) (any, error) {
 
 // endedRollout returns a rollout if a quorum confirms that it has ended. The read that asks must also
 // work without a quorum, so a failure to confirm is not an error.
-func (s *Server) endedRollout(ctx context.Context, of target) (wire.Rollout, bool) {
+func (s *Service) endedRollout(ctx context.Context, of proxies.Target) (wire.Rollout, bool) {
 	confirming, cancel := context.WithTimeout(ctx, maxConfirmEnd)
 	defer cancel()
-	st, err := s.confirmed(confirming)
+	st, err := s.node.ConfirmedState(confirming)
 	if err != nil {
 		return wire.Rollout{}, false
 	}
-	r, ok := st.Rollout(of.tenant, of.fleet, of.revision)
+	r, ok := st.Rollout(of.Tenant, of.Fleet, of.Revision)
 	if !ok || r.GetEndedAt() == 0 {
 		return wire.Rollout{}, false
 	}
@@ -80,7 +83,7 @@ func (s *Server) endedRollout(ctx context.Context, of target) (wire.Rollout, boo
 
 // qualify adds to the newest check "in effect" what no proxy asks for: that has no effect, although nobody
 // waits for it.
-func (s *Server) qualify(ctx context.Context, f *fsmpb.Fleet, r *wire.Rollout) error {
+func (s *Service) qualify(ctx context.Context, f *fsmpb.Fleet, r *wire.Rollout) error {
 	var inEffect *wire.Gate
 	for _, step := range r.Steps {
 		for i, g := range step.Gates {
@@ -92,7 +95,7 @@ func (s *Server) qualify(ctx context.Context, f *fsmpb.Fleet, r *wire.Rollout) e
 	if inEffect == nil || r.To != f.GetRevision() {
 		return nil
 	}
-	unused, err := s.unusedIn(ctx, unusedQuery{target{f.GetTenant(), f.GetName(), r.To}, false})
+	unused, err := s.deps.Proxies.UnusedResources(ctx, proxies.UnusedQuery{Target: proxies.Target{Tenant: f.GetTenant(), Fleet: f.GetName(), Revision: r.To}, Wildcards: false})
 	if err != nil || len(unused) == 0 {
 		return err
 	}
@@ -108,27 +111,27 @@ func (s *Server) qualify(ctx context.Context, f *fsmpb.Fleet, r *wire.Rollout) e
 }
 
 // countStep asks all nodes for the proxies that should have a revision.
-func (s *Server) countStep(ctx context.Context, of target) (now wire.RolloutStep) {
-	answers, failed := s.gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Rollout{Rollout: &fsmpb.RolloutQuery{
-		Tenant: of.tenant, Fleet: of.fleet, Revision: of.revision, MinIndex: s.deps.Cluster.State().Index(),
+func (s *Service) countStep(ctx context.Context, of proxies.Target) (now wire.RolloutStep) {
+	answers, failed := s.node.Gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Rollout{Rollout: &fsmpb.RolloutQuery{
+		Tenant: of.Tenant, Fleet: of.Fleet, Revision: of.Revision, MinIndex: s.node.State().Index(),
 	}}})
 	for _, a := range answers {
 		now.Proxies += a.GetRollout().GetProxies()
 		now.Synced += a.GetRollout().GetSynced()
 		now.Rejected += a.GetRollout().GetRejected()
 	}
-	if isPartial(ctx, len(failed)) { // clients stop waiting for a step without proxies
-		now.Proxies = max(now.Proxies, connectedWith(s.deps.Cluster.State(), of))
+	if rest.IsPartial(ctx, len(failed)) { // clients stop waiting for a step without proxies
+		now.Proxies = max(now.Proxies, connectedWith(s.node.State(), of))
 	}
 	return now
 }
 
 // connectedWith counts the proxies that are recorded as connected, and should have a revision.
-func connectedWith(st *fsm.State, of target) (n uint32) {
-	delivery := st.Delivery(of.tenant, of.fleet)
-	for p := range st.ProxiesOf(of.tenant, of.fleet) {
-		place := fsm.Place(of.tenant, of.fleet, p.GetId())
-		if len(p.GetStreams()) > 0 && delivery.RevisionFor(p.GetId(), place, p) == of.revision {
+func connectedWith(st *fsm.State, of proxies.Target) (n uint32) {
+	delivery := st.Delivery(of.Tenant, of.Fleet)
+	for p := range st.ProxiesOf(of.Tenant, of.Fleet) {
+		place := fsm.Place(of.Tenant, of.Fleet, p.GetId())
+		if len(p.GetStreams()) > 0 && delivery.RevisionFor(p.GetId(), place, p) == of.Revision {
 			n++
 		}
 	}
@@ -136,28 +139,28 @@ func connectedWith(st *fsm.State, of target) (n uint32) {
 }
 
 // listRollouts shows the rollouts that are kept, newest first.
-func listRollouts(s *Server, c *call, st *fsm.State) (any, error) {
-	f, err := fleetOf(c, st)
+func (s *Service) listRollouts(c *rest.Call, st *fsm.State) (any, error) {
+	f, err := rest.FleetOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	p, err := c.page("rollouts")
+	p, err := c.Page("rollouts")
 	if err != nil {
 		return nil, err
 	}
-	before, _ := strconv.ParseUint(p.after, 10, 64) // "" is from the newest
+	before, _ := strconv.ParseUint(p.After, 10, 64) // "" is from the newest
 	key := func(r *fsmpb.Rollout) string { return strconv.FormatUint(r.GetTo(), 10) }
-	return paged(p, st.Rollouts(f.GetTenant(), f.GetName()), key,
+	return rest.Paginate(p, st.Rollouts(f.GetTenant(), f.GetName()), key,
 		func(r *fsmpb.Rollout) bool { return before == 0 || r.GetTo() < before },
-		func(r *fsmpb.Rollout) wire.Rollout { return s.explainedRollout(c.ctx, st, r) }), nil
+		func(r *fsmpb.Rollout) wire.Rollout { return s.explainedRollout(c.Ctx, st, r) }), nil
 }
 
 // explainedRollout is like rolloutJSON, but the reason for a failure names the documents involved.
-func (s *Server) explainedRollout(ctx context.Context, st *fsm.State, r *fsmpb.Rollout) wire.Rollout {
+func (s *Service) explainedRollout(ctx context.Context, st *fsm.State, r *fsmpb.Rollout) wire.Rollout {
 	r = sitecheck.WithRevert(st, r)
 	out := rolloutJSON(r)
 	if r.GetProxy() != "" {
-		out.Reason = s.blame(ctx, st, target{r.GetTenant(), r.GetFleet(), r.GetTo()}, "", out.Reason)
+		out.Reason = s.deps.Proxies.Blame(ctx, st, proxies.Target{Tenant: r.GetTenant(), Fleet: r.GetFleet(), Revision: r.GetTo()}, "", out.Reason)
 	}
 	if r.GetState() == fsmpb.Rollout_PROGRESSING && r.GetSpreadAt()+r.GetEndedAt() == 0 {
 		for _, id := range r.GetTrial().GetCanaries() {
@@ -179,10 +182,10 @@ func (s *Server) explainedRollout(ctx context.Context, st *fsm.State, r *fsmpb.R
 func rolloutJSON(r *fsmpb.Rollout) wire.Rollout {
 	out := wire.Rollout{
 		From: r.GetFrom(), To: r.GetTo(), State: rolloutState(r), Reason: r.GetReason(), Proxy: r.GetProxy(), Step: int(r.GetStep()) + 1,
-		Steps: []wire.RolloutStep{}, Strategy: strategyJSON(r.GetStrategy()), By: r.GetBy(),
-		Started: instantJSON(r.GetStartedAt()), Spread: instantJSON(r.GetSpreadAt()), Ended: instantJSON(r.GetEndedAt()),
+		Steps: []wire.RolloutStep{}, Strategy: pipeline.StrategyJSON(r.GetStrategy()), By: r.GetBy(),
+		Started: rest.Time(r.GetStartedAt()), Spread: rest.Time(r.GetSpreadAt()), Ended: rest.Time(r.GetEndedAt()),
 		SupersededBy: r.GetSupersededBy(), Lost: r.GetLost(),
-		Restored: r.GetRestored(), Reverted: reverted(r.GetRestored(), r.GetRevertedThrough()), RevertedBy: r.GetRevertedBy(),
+		Restored: r.GetRestored(), Reverted: RevertedRevisions(r.GetRestored(), r.GetRevertedThrough()), RevertedBy: r.GetRevertedBy(),
 	}
 	if r.GetCause() != fsmpb.Rollout_CAUSE_UNSPECIFIED {
 		out.Cause = strings.ToLower(r.GetCause().String())
@@ -200,20 +203,12 @@ func rolloutJSON(r *fsmpb.Rollout) wire.Rollout {
 // maxReverted is the number of reverted revisions that a response lists. Older ones are omitted.
 const maxReverted = 1000
 
-// reverted lists the revisions that a rollback has reverted, in ascending order.
-func reverted(restored, through uint64) (revisions []uint64) {
+// RevertedRevisions lists the revisions that a rollback has reverted, in ascending order.
+func RevertedRevisions(restored, through uint64) (revisions []uint64) {
 	for n := through - min(through-restored, maxReverted); n < through; n++ {
 		revisions = append(revisions, n+1)
 	}
 	return revisions
-}
-
-// describeAbort completes the result of a simulated abort, which has no details below
-// fsm.LevelCanaries.
-func describeAbort(after *fsm.State, tenant, fleet string, r *fsmpb.Result) {
-	if rev, ok := after.Revision(tenant, fleet, 0); ok && rev.Info.GetIndex() == after.Index() {
-		r.Changed, r.Restored, r.RevertedThrough = rev.Info.GetChanged(), rev.Info.GetRollbackOf(), rev.Info.GetRevision()-1
-	}
 }
 
 // rolloutState returns the state of a rollout, "" for none.
@@ -228,49 +223,4 @@ func rolloutState(r *fsmpb.Rollout) string {
 func capitalised(word interface{ String() string }) string {
 	s := word.String()
 	return s[:1] + strings.ToLower(s[1:])
-}
-
-// control makes a handler that asks something of the rollout under way. The answer has the newest
-// revision: to abort a rollout or to retry one makes another.
-func control(action fsmpb.ControlRollout_Action) handler {
-	return func(s *Server, c *call) (*answer, error) {
-		command := &fsmpb.ControlRollout{Tenant: c.param("tenant"), Fleet: c.param("fleet"), Action: action}
-		var raw []byte
-		var err error
-		if command.ExpectRevision, err = c.number("expect_revision"); err != nil {
-			return nil, err
-		}
-		if command.ExpectStep, err = c.number("expect_step"); err != nil {
-			return nil, err
-		}
-		if action == fsmpb.ControlRollout_PROMOTE {
-			if raw, err = c.body(); err != nil {
-				return nil, err
-			}
-			if err := decodePromotion(raw, command); err != nil {
-				return nil, err
-			}
-		}
-		// An abort and a retry restore an earlier revision. The other actions create none.
-		op := &fsmpb.Command_ControlRollout{ControlRollout: command}
-		a, err := s.change(c, submission{command: &fsmpb.Command{Op: op}, raw: raw, kind: review.Rollback})
-		if err != nil {
-			return nil, err
-		}
-		if body, ok := a.body.(*wire.Changed); ok && body.Restored > 0 { // an abort has rolled the fleet back
-			source, _ := s.deps.Cluster.State().Revision(command.Tenant, command.Fleet, body.Restored)
-			s.renewAfterRollback(c, source, body)
-		}
-		return a, nil
-	}
-}
-
-// decodePromotion reads the body of a promotion; an absent one asks for the next step.
-func decodePromotion(raw []byte, to *fsmpb.ControlRollout) error {
-	var in wire.Promotion
-	d := decodeBody(raw, &in)
-	if in.Full {
-		to.Action = fsmpb.ControlRollout_PROMOTE_FULL
-	}
-	return d.Err()
 }

@@ -1,4 +1,4 @@
-package api
+package fleets
 
 import (
 	"cmp"
@@ -20,7 +20,7 @@ var siteCheckModes = [...]string{
 // addSiteCheck adds a rollout's site check. Its result is also a gate and a reason, which older
 // clients show.
 func addSiteCheck(out *wire.Rollout, st *fsm.State, r *fsmpb.Rollout) {
-	out.Culprit, out.Reason = culpritOf(st, r).GetTo(), cmp.Or(out.Reason, siteReason(st, r))
+	out.Culprit, out.Reason = CulpritOf(st, r).GetTo(), cmp.Or(out.Reason, SiteReason(st, r))
 	c := r.GetSites()
 	if c == nil {
 		return
@@ -46,9 +46,9 @@ func addSiteCheck(out *wire.Rollout, st *fsm.State, r *fsmpb.Rollout) {
 	step.Gates = append(step.Gates, wire.Gate{Name: gateSites, Result: capitalised(result), Detail: c.GetDetail()})
 }
 
-// culpritOf returns the rollout, possibly r itself, whose broken site has rolled r back or keeps it
+// CulpritOf returns the rollout, possibly r itself, whose broken site has rolled r back or keeps it
 // from becoming stable. It returns nil if there is none.
-func culpritOf(st *fsm.State, r *fsmpb.Rollout) *fsmpb.Rollout {
+func CulpritOf(st *fsm.State, r *fsmpb.Rollout) *fsmpb.Rollout {
 	if r.GetRevertedBy() > 0 && r.GetCause() == fsmpb.Rollout_TRAFFIC {
 		return r
 	}
@@ -66,9 +66,9 @@ func culpritOf(st *fsm.State, r *fsmpb.Rollout) *fsmpb.Rollout {
 	return nil
 }
 
-// siteReason describes a finding that a rollout's own reason does not reveal, or returns "". r may be nil.
-func siteReason(st *fsm.State, r *fsmpb.Rollout) string {
-	switch culprit, result := culpritOf(st, r), r.GetSites().GetResult(); {
+// SiteReason describes a finding that a rollout's own reason does not reveal, or returns "". r may be nil.
+func SiteReason(st *fsm.State, r *fsmpb.Rollout) string {
+	switch culprit, result := CulpritOf(st, r), r.GetSites().GetResult(); {
 	case r.GetReason() != "":
 	case culprit != nil:
 		return fmt.Sprintf("held, because revision %d broke a site: %s", culprit.GetTo(), culprit.GetSites().GetDetail())

@@ -1,77 +1,57 @@
-package api
+package fleets
 
 import (
 	"maps"
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// tenantOf returns the tenant that the path names.
-func tenantOf(c *call, st *fsm.State) (*fsmpb.Tenant, error) {
-	t, ok := st.Tenant(c.param("tenant"))
-	if !ok {
-		return nil, errNoTenant(c.param("tenant"))
-	}
-	return t, nil
-}
-
-func errNoTenant(name string) error {
-	return refuse(wire.CodeTenantNotFound, "there is no tenant %q", name)
-}
-
 func tenantJSON(t *fsmpb.Tenant) wire.Tenant {
-	return wire.Tenant{Name: t.GetName(), Index: t.GetIndex(), Labels: labelsJSON(t.GetLabels())}
-}
-
-// labelsJSON returns an empty map for nil, which would be null in JSON.
-func labelsJSON(labels map[string]string) map[string]string {
-	if labels == nil {
-		return map[string]string{}
-	}
-	return labels
+	return wire.Tenant{Name: t.GetName(), Index: t.GetIndex(), Labels: rest.LabelsJSON(t.GetLabels())}
 }
 
 // listTenants shows the tenants that the caller may see.
-func listTenants(_ *Server, c *call, st *fsm.State) (any, error) {
-	p, err := c.page("tenants")
+func listTenants(c *rest.Call, st *fsm.State) (any, error) {
+	p, err := c.Page("tenants")
 	if err != nil {
 		return nil, err
 	}
-	return paged(p, st.Tenants(p.after), (*fsmpb.Tenant).GetName,
-		func(t *fsmpb.Tenant) bool { return c.principal.Sees(t.GetName()) }, tenantJSON), nil
+	return rest.Paginate(p, st.Tenants(p.After), (*fsmpb.Tenant).GetName,
+		func(t *fsmpb.Tenant) bool { return c.Principal.Sees(t.GetName()) }, tenantJSON), nil
 }
 
-func getTenant(_ *Server, c *call, st *fsm.State) (any, error) {
-	t, err := tenantOf(c, st)
+func getTenant(c *rest.Call, st *fsm.State) (any, error) {
+	t, err := rest.TenantOf(c, st)
 	if err != nil {
 		return nil, err
 	}
 	return tenantJSON(t), nil
 }
 
-func (s *Server) putTenant(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) putTenant(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
-	return s.writeTenant(c, raw, &fsmpb.PutTenant{Name: c.param("tenant")})
+	return s.writeTenant(c, raw, &fsmpb.PutTenant{Name: c.Param("tenant")})
 }
 
 // patchTenant changes what the body names, and keeps the rest.
-func (s *Server) patchTenant(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) patchTenant(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
-	st, err := s.confirmed(c.ctx)
+	st, err := s.node.ConfirmedState(c.Ctx)
 	if err != nil {
 		return nil, err
 	}
-	t, err := tenantOf(c, st)
+	t, err := rest.TenantOf(c, st)
 	if err != nil {
 		return nil, err
 	}
@@ -80,8 +60,8 @@ func (s *Server) patchTenant(c *call) (*answer, error) {
 		return nil, err
 	}
 	if command.Labels == nil { // there is nothing to write
-		c.reflect(st)
-		return &answer{body: wire.TenantWritten{Name: t.GetName(), Index: t.GetIndex(), Labels: labelsJSON(t.GetLabels()), Unchanged: true}}, nil
+		c.RecordState(st)
+		return &rest.Response{Body: wire.TenantWritten{Name: t.GetName(), Index: t.GetIndex(), Labels: rest.LabelsJSON(t.GetLabels()), Unchanged: true}}, nil
 	}
 	return s.writeTenant(c, raw, command)
 }
@@ -89,8 +69,8 @@ func (s *Server) patchTenant(c *call) (*answer, error) {
 // decodeTenant reads the body of a PUT or PATCH of a tenant.
 func decodeTenant(raw []byte, to *fsmpb.PutTenant) error {
 	var in wire.TenantPut
-	d := decodeBody(raw, &in)
-	to.Labels = d.labels(in.Labels)
+	d := rest.DecodeBody(raw, &in)
+	to.Labels = decodeLabels(d, in.Labels)
 	return d.Err()
 }
 
@@ -105,8 +85,8 @@ const (
 	maxLabelValueBytes = 1024
 )
 
-// labels returns the labels of a tenant or fleet.
-func (d decoder) labels(labels map[string]string) map[string]string {
+// decodeLabels returns the labels of a tenant or fleet.
+func decodeLabels(d *decode.Decoder, labels map[string]string) map[string]string {
 	if len(labels) > maxLabels {
 		d.Fail(wire.CodeInvalid, "labels", "at most %d labels are allowed, not %d", maxLabels, len(labels))
 		return nil
@@ -121,30 +101,21 @@ func (d decoder) labels(labels map[string]string) map[string]string {
 }
 
 // writeTenant writes what command has, changed by the body.
-func (s *Server) writeTenant(c *call, raw []byte, command *fsmpb.PutTenant) (*answer, error) {
+func (s *Service) writeTenant(c *rest.Call, raw []byte, command *fsmpb.PutTenant) (*rest.Response, error) {
 	if err := decodeTenant(raw, command); err != nil {
 		return nil, err
 	}
-	r, err := s.propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutTenant{PutTenant: command}})
+	r, err := s.node.Propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutTenant{PutTenant: command}})
 	if err != nil {
 		return nil, err
 	}
-	return &answer{status: statusOf(r), body: wire.TenantWritten{
-		Name: command.Name, Index: r.GetIndex(), Labels: labelsJSON(command.Labels), Unchanged: r.GetUnchanged(),
+	return &rest.Response{Status: rest.WriteStatus(r), Body: wire.TenantWritten{
+		Name: command.Name, Index: r.GetIndex(), Labels: rest.LabelsJSON(command.Labels), Unchanged: r.GetUnchanged(),
 	}}, nil
 }
 
-func (s *Server) deleteTenant(c *call) (*answer, error) {
-	return s.delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteTenant{
-		DeleteTenant: &fsmpb.DeleteTenant{Name: c.param("tenant")},
+func (s *Service) deleteTenant(c *rest.Call) (*rest.Response, error) {
+	return s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteTenant{
+		DeleteTenant: &fsmpb.DeleteTenant{Name: c.Param("tenant")},
 	}})
-}
-
-// delete proposes a deletion.
-func (s *Server) delete(c *call, command *fsmpb.Command) (*answer, error) {
-	r, err := s.propose(c, nil, command)
-	if err != nil {
-		return nil, err
-	}
-	return &answer{body: wire.Deleted{Index: r.GetIndex()}}, nil
 }

@@ -1,4 +1,4 @@
-package api
+package history
 
 import (
 	"context"
@@ -7,15 +7,16 @@ import (
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/diagnosis"
 )
 
-// archiveState returns the archive's state. The leader writes, so its failure counts
+// ArchiveState returns the archive's state. The leader writes, so its failure counts
 // more than what this node sees.
-func (s *Server) archiveState(leader *fsmpb.ArchiveReport) (state, reason string) {
+func (s *Service) ArchiveState(leader *fsmpb.ArchiveReport) (state, reason string) {
 	state = wire.ArchiveOff
 	if s.deps.Archive != nil {
 		status := s.deps.Archive.Status()
@@ -29,31 +30,31 @@ func (s *Server) archiveState(leader *fsmpb.ArchiveReport) (state, reason string
 
 // getArchive always answers with what the replicated state shows, and adds what the
 // leader and the database report, if they do.
-func getArchive(s *Server, c *call, st *fsm.State) (any, error) {
-	r, err := s.deps.Cluster.Report(c.ctx)
+func (s *Service) getArchive(c *rest.Call, st *fsm.State) (any, error) {
+	r, err := s.node.Cluster.Report(c.Ctx)
 	if err != nil {
 		return nil, err
 	}
-	out := s.archiveJSON(c, st, r.GetArchive(), true)
-	for _, alarm := range alarms(out, time.Now()) {
+	out := s.ArchiveJSON(c, st, r.GetArchive(), true)
+	for _, alarm := range Alarms(out, time.Now()) {
 		out.Alarms = append(out.Alarms, alarm.Cause)
 	}
 	return out, nil
 }
 
-// archiveJSON describes the archive without its alarms. It queries the database only for the inventory.
-func (s *Server) archiveJSON(c *call, st *fsm.State, leader *fsmpb.ArchiveReport, inventory bool) *wire.Archive {
+// ArchiveJSON describes the archive without its alarms. It queries the database only for the inventory.
+func (s *Service) ArchiveJSON(c *rest.Call, st *fsm.State, leader *fsmpb.ArchiveReport, inventory bool) *wire.Archive {
 	out := &wire.Archive{
 		LastSeq: st.Seq(), ArchivedSeq: st.ArchivedSeq(), Outbox: outboxJSON(st),
 		RetentionSeconds: uint64(leader.GetRetentionMs() / 1000), MonthsAhead: leader.GetMonthsAhead(), Alarms: []string{},
 	}
-	out.State, out.Reason = s.archiveState(leader)
-	out.Reason = detailFor(c.principal, out.Reason)
+	out.State, out.Reason = s.ArchiveState(leader)
+	out.Reason = rest.Redact(c.Principal, out.Reason)
 	if at, waits := st.Unarchived(); waits && st.Archive().GetEnabled() {
 		out.LagSeconds = max(0, time.Since(time.Unix(0, at)).Seconds())
 	}
 	if leader.GetLastErrorAt() != 0 {
-		out.LastError = &wire.ArchiveError{At: time.Unix(0, leader.GetLastErrorAt()).UTC(), Error: detailFor(c.principal, leader.GetLastError())}
+		out.LastError = &wire.ArchiveError{At: time.Unix(0, leader.GetLastErrorAt()).UTC(), Error: rest.Redact(c.Principal, leader.GetLastError())}
 	}
 	if inventory {
 		out.Database, out.DatabaseError = s.inventory(c)
@@ -67,16 +68,16 @@ func (s *Server) archiveJSON(c *call, st *fsm.State, leader *fsmpb.ArchiveReport
 // maxInventory is the timeout for the inventory query to the database.
 const maxInventory = 5 * time.Second
 
-func (s *Server) inventory(c *call) (*wire.ArchiveDatabase, string) {
+func (s *Service) inventory(c *rest.Call) (*wire.ArchiveDatabase, string) {
 	if s.deps.Archive == nil {
 		return nil, "this node has no database"
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, maxInventory)
+	ctx, cancel := context.WithTimeout(c.Ctx, maxInventory)
 	defer cancel()
 	out, err := s.deps.Archive.Inventory(ctx)
 	if err != nil {
-		s.log.Warn("archive query failed", "request_id", c.id, "error", err)
-		return nil, detailFor(c.principal, err.Error())
+		s.node.Log.Warn("archive query failed", "request_id", c.ID, "error", err)
+		return nil, rest.Redact(c.Principal, err.Error())
 	}
 	return out, ""
 }
@@ -139,8 +140,8 @@ const freshGap = 7 * 24 * time.Hour
 // lateMonths is how overdue a monthly partition may be before it raises an alarm.
 const lateMonths = 2 * time.Hour
 
-// alarms lists problems that need somebody's attention.
-func alarms(a *wire.Archive, now time.Time) (out []diagnosis.Finding) {
+// Alarms lists the problems of an archive that need an operator's attention.
+func Alarms(a *wire.Archive, now time.Time) (out []diagnosis.Finding) {
 	alarm := func(code diagnosis.Code, format string, args ...any) {
 		out = append(out, diagnosis.Finding{Code: code, Cause: fmt.Sprintf(format, args...)})
 	}
@@ -179,63 +180,4 @@ func alarms(a *wire.Archive, now time.Time) (out []diagnosis.Finding) {
 		alarm(diagnosis.PartitionsOverdue, "the partitions for %s should have been dropped at %s", m.Month, m.At.Format(time.RFC3339))
 	}
 	return out
-}
-
-// reporting answers with one of the archive's reports.
-func reporting[T any](kind string, ask func(Archive, context.Context, string, wire.ReportQuery) (*wire.Report[T], error)) handler {
-	return read(func(s *Server, c *call, st *fsm.State) (any, error) {
-		if _, err := tenantOf(c, st); err != nil {
-			return nil, err
-		}
-		if s.deps.Archive == nil {
-			return nil, refuse(wire.CodeArchiveDisabled, "reports require the archive, but this control plane node has no database")
-		}
-		p, err := c.page("report of " + kind)
-		if err != nil {
-			return nil, err
-		}
-		q := wire.ReportQuery{
-			Fleet: c.query.Get("fleet"), Kind: c.query.Get("kind"), By: c.query.Get("by"),
-			Interval: c.query.Get("interval"), Name: c.query.Get("name"), Proxy: c.query.Get("proxy"), Labels: c.query.Get("labels"),
-			Group: c.query.Get("group"), Cursor: p.after, Limit: p.limit,
-		}
-		if q.Since, err = c.instant("since"); err != nil {
-			return nil, err
-		}
-		if q.Until, err = c.instant("until"); err != nil {
-			return nil, err
-		}
-		out, err := ask(s.deps.Archive, c.ctx, c.param("tenant"), q)
-		if err != nil {
-			return nil, s.archiveRefusal(c, err)
-		}
-		if out.Next != "" {
-			out.Next = p.next(out.Next)
-		}
-		return out, nil
-	})
-}
-
-// reportMetrics is a report that needs a name.
-func reportMetrics(s *Server, c *call) (*answer, error) {
-	if c.query.Get("name") == "" {
-		return nil, refuseParameter("name", "a metric name is required")
-	}
-	return reporting("metrics", Archive.Metrics)(s, c)
-}
-
-// pastRevision returns a revision that the state no longer holds from the archive. err
-// is the answer without an archive.
-func (s *Server) pastRevision(c *call, n uint64, err error) (*fsm.Revision, error) {
-	if s.deps.Archive == nil || n == 0 {
-		return nil, err
-	}
-	r, missing := s.deps.Archive.Revision(c.ctx, c.param("tenant"), c.param("fleet"), n)
-	switch {
-	case missing == nil:
-		return r, nil
-	case fsm.CodeOf(missing) == fsm.CodeRevisionNotFound && problemOf(err).Code == wire.CodeFleetNotFound:
-		return nil, err
-	}
-	return nil, s.archiveRefusal(c, missing)
 }

@@ -1,4 +1,4 @@
-package api
+package history
 
 import (
 	"context"
@@ -10,79 +10,83 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/feed"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/stream"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 )
 
 // tenantEvents streams a tenant's events as server-sent events.
-func (s *Server) tenantEvents(c *call) (*answer, error) { return s.serverSent(c, c.param("tenant")) }
+func (s *Service) tenantEvents(c *rest.Call) (*rest.Response, error) {
+	return s.serverSent(c, c.Param("tenant"))
+}
 
 // clusterEvents streams the events of the cluster itself, which belong to no tenant. They are about
 // members, leaders, restores, the read-only mode, the feature level and the archive.
-func (s *Server) clusterEvents(c *call) (*answer, error) { return s.serverSent(c, "") }
+func (s *Service) clusterEvents(c *rest.Call) (*rest.Response, error) { return s.serverSent(c, "") }
 
 // serverSent responds with a stream of server-sent events.
-func (s *Server) serverSent(c *call, tenant string) (*answer, error) {
+func (s *Service) serverSent(c *rest.Call, tenant string) (*rest.Response, error) {
 	st, err := s.subscribe(c, tenant)
 	if err != nil {
 		return nil, err
 	}
-	c.w.Header().Set("Content-Type", wire.MediaEvents)
-	if c.r.Method == http.MethodHead {
+	c.Writer.Header().Set("Content-Type", wire.MediaEvents)
+	if c.Request.Method == http.MethodHead {
 		st.Close()
-		return &answer{}, nil
+		return &rest.Response{}, nil
 	}
-	return &answer{stream: func(io.Writer) error {
-		c.unlimitTime()
-		return st.ServeSSE(c.ctx, c.w)
+	return &rest.Response{Stream: func(io.Writer) error {
+		c.ClearTimeout()
+		return st.ServeSSE(c.Ctx, c.Writer)
 	}}, nil
 }
 
 // eventSocket streams a tenant's events, or without one the cluster's own, over
 // a WebSocket.
-func (s *Server) eventSocket(c *call) (*answer, error) {
-	tenant := c.query.Get("tenant")
-	if detail := checkOwnName(tenant); c.query.Has("tenant") && detail != "" {
-		return nil, refuseParameter("tenant", "%s", detail)
+func (s *Service) eventSocket(c *rest.Call) (*rest.Response, error) {
+	tenant := c.Query.Get("tenant")
+	if detail := rest.CheckStrictName(tenant); c.Query.Has("tenant") && detail != "" {
+		return nil, problem.InvalidParameter("tenant", "%s", detail)
 	}
-	if err := c.authorizeSocket(tenant); err != nil {
+	if err := authorizeSocket(c, tenant); err != nil {
 		return nil, err
 	}
-	if err := stream.CheckUpgrade(c.r); err != nil {
+	if err := stream.CheckUpgrade(c.Request); err != nil {
 		return nil, err
 	}
 	st, err := s.subscribe(c, tenant)
 	if err != nil {
 		return nil, err
 	}
-	return &answer{hijack: func(w http.ResponseWriter) int { return st.ServeWebSocket(c.ctx, w, c.r) }}, nil
+	return &rest.Response{Hijack: func(w http.ResponseWriter) int { return st.ServeWebSocket(c.Ctx, w, c.Request) }}, nil
 }
 
 // authorizeSocket checks the caller's rights as the routes of server-sent events do.
-func (c *call) authorizeSocket(tenant string) error {
-	same := *c.route
-	same.Scope = ScopeFleet
+func authorizeSocket(c *rest.Call, tenant string) error {
+	same := *c.Route
+	same.Scope = rest.ScopeFleet
 	if tenant == "" {
-		same.Role, same.Scope = admin, ScopeCluster
+		same.Role, same.Scope = rest.Admin, rest.ScopeCluster
 	}
-	c.route, c.params = &same, map[string]string{"tenant": tenant}
-	return c.authorize()
+	c.Route, c.Params = &same, map[string]string{"tenant": tenant}
+	return c.Authorize()
 }
 
-// start reads where a stream begins. Last-Event-ID wins over the URL: a client that
+// streamStart reads where a stream begins. Last-Event-ID wins over the URL: a client that
 // reconnects sends both.
-func (c *call) start() (stream.Start, error) {
-	last := c.r.Header.Get(wire.HeaderLastEventID)
-	since, sinceIndex := c.query.Has("since"), c.query.Has("since_index")
+func streamStart(c *rest.Call) (stream.Start, error) {
+	last := c.Request.Header.Get(wire.HeaderLastEventID)
+	since, sinceIndex := c.Query.Has("since"), c.Query.Has("since_index")
 	const not = "must be a sequence number or an event ID of the form epoch/number, not %q"
 	switch {
 	case since && sinceIndex:
-		return stream.Start{}, refuseParameter("since_index", "cannot be combined with since")
+		return stream.Start{}, problem.InvalidParameter("since_index", "cannot be combined with since")
 	case last != "":
 		p, ok := stream.ParsePosition(last)
 		if !ok {
-			refusal := refuse(wire.CodeInvalidParameter, "the header %s is invalid", wire.HeaderLastEventID)
+			refusal := problem.New(wire.CodeInvalidParameter, "the header %s is invalid", wire.HeaderLastEventID)
 			refusal.Errors = []wire.FieldError{{Path: "header." + wire.HeaderLastEventID, Detail: strconv.Quote(last) + " is not an event ID"}}
 			return stream.Start{}, refusal
 		}
@@ -92,22 +96,22 @@ func (c *call) start() (stream.Start, error) {
 		if sinceIndex {
 			name = "since_index"
 		}
-		p, ok := stream.ParsePosition(c.query.Get(name))
+		p, ok := stream.ParsePosition(c.Query.Get(name))
 		if !ok {
-			return stream.Start{}, refuseParameter(name, not, c.query.Get(name))
+			return stream.Start{}, problem.InvalidParameter(name, not, c.Query.Get(name))
 		}
 		return stream.Start{Position: p, ByIndex: sinceIndex}, nil
 	}
 	return stream.Start{}, nil
 }
 
-// kinds reads the kinds of events that are asked for, nil for all.
-func (c *call) kinds() ([]string, error) {
+// eventKinds reads the kinds of events that are asked for, nil for all.
+func eventKinds(c *rest.Call) ([]string, error) {
 	var kinds []string
-	for _, value := range c.query["kind"] {
+	for _, value := range c.Query["kind"] {
 		for kind := range strings.SplitSeq(value, ",") {
 			if !slices.Contains(fsm.EventKinds(), kind) {
-				return nil, refuseParameter("kind", "unknown event kind %q", kind)
+				return nil, problem.InvalidParameter("kind", "unknown event kind %q", kind)
 			}
 			kinds = append(kinds, kind)
 		}
@@ -117,19 +121,19 @@ func (c *call) kinds() ([]string, error) {
 
 // subscribe opens a stream of a tenant's events at the position in the request. The caller must
 // serve or close it.
-func (s *Server) subscribe(c *call, tenant string) (*stream.Stream, error) {
-	begin, err := c.start()
+func (s *Service) subscribe(c *rest.Call, tenant string) (*stream.Stream, error) {
+	begin, err := streamStart(c)
 	if err != nil {
 		return nil, err
 	}
 	req := stream.Request{
-		Tenant: tenant, Fleet: c.query.Get("fleet"), Start: begin, Follow: true, Expires: c.principal.Expires,
+		Tenant: tenant, Fleet: c.Query.Get("fleet"), Start: begin, Follow: true, Expires: c.Principal.Expires,
 	}
-	if req.Kinds, err = c.kinds(); err != nil {
+	if req.Kinds, err = eventKinds(c); err != nil {
 		return nil, err
 	}
-	if c.query.Has("follow") {
-		if req.Follow, err = c.flag("follow"); err != nil {
+	if c.Query.Has("follow") {
+		if req.Follow, err = c.QueryBool("follow"); err != nil {
 			return nil, err
 		}
 	}
@@ -140,62 +144,62 @@ func (s *Server) subscribe(c *call, tenant string) (*stream.Stream, error) {
 	reader, err := s.hub.Open(tenant, s.caller(c))
 	switch {
 	case errors.Is(err, feed.ErrFull):
-		return nil, refuse(wire.CodeTooManyStreams, "this control plane node has reached its limit of %d event streams; try another node", s.cfg.EventStreams)
+		return nil, problem.New(wire.CodeTooManyStreams, "this control plane node has reached its limit of %d event streams; try another node", s.deps.EventStreams)
 	case errors.Is(err, feed.ErrShare):
-		return nil, refuse(wire.CodeTooManyStreams, "%s has reached the per-client limit of event streams on this node; try another node", c.principal.ID)
+		return nil, problem.New(wire.CodeTooManyStreams, "%s has reached the per-client limit of event streams on this node; try another node", c.Principal.ID)
 	case err != nil:
 		return nil, err
 	}
-	c.index = state.Index()
-	return s.streams.Open(c.ctx, state, reader, req, &subscriber{s: s, c: c, access: state.Access()})
+	c.Index = state.Index()
+	return s.streams.Open(c.Ctx, state, reader, req, &subscriber{s: s, c: c, access: state.Access()})
 }
 
 // subscriber implements [stream.Subscriber] for a request.
 type subscriber struct {
-	s *Server
-	c *call
+	s *Service
+	c *rest.Call
 	// access is the snapshot of tokens and bindings that the caller was last checked against.
 	access *fsm.Access
 }
 
 // Reauthorize fails if the caller's token was revoked or no longer has the required role.
 func (sub *subscriber) Reauthorize() error {
-	current := sub.s.deps.Cluster.State().Access()
+	current := sub.s.node.State().Access()
 	if current == sub.access {
 		return nil
 	}
 	sub.access = current
-	who, err := sub.s.auth.Authenticate(sub.c.r)
+	who, err := sub.s.deps.Authenticate(sub.c.Request)
 	if err != nil {
-		return refuse(wire.CodeUnauthenticated, "%v", err)
+		return problem.New(wire.CodeUnauthenticated, "%v", err)
 	}
-	sub.c.principal = who
-	return sub.c.authorize()
+	sub.c.Principal = who
+	return sub.c.Authorize()
 }
 
 func (sub *subscriber) ArchiveError(ctx context.Context, err error) error {
-	return sub.s.archiveError(ctx, sub.c.id, err)
+	return sub.s.node.ArchiveErrorFor(ctx, sub.c.ID, err)
 }
 
-func (sub *subscriber) Problem(err error) *wire.Problem { return sub.s.problemFor(sub.c, err) }
+func (sub *subscriber) Problem(err error) *wire.Problem { return sub.s.deps.ProblemFor(sub.c, err) }
 
-func (sub *subscriber) RequestID() string { return sub.c.id }
+func (sub *subscriber) RequestID() string { return sub.c.ID }
 
 // caller names who opens a stream, "" without authentication: all are the same one then.
-func (s *Server) caller(c *call) string {
-	if s.open() {
+func (s *Service) caller(c *rest.Call) string {
+	if s.deps.Anonymous {
 		return ""
 	}
-	return c.principal.ID
+	return c.Principal.ID
 }
 
 // stateAt returns a state that has the event or log entry before a start. If this node
 // lacks it, it makes sure first that it does not lag.
-func (s *Server) stateAt(c *call, tenant string, begin stream.Start) (*fsm.State, error) {
-	state := s.deps.Cluster.State()
+func (s *Service) stateAt(c *rest.Call, tenant string, begin stream.Start) (*fsm.State, error) {
+	state := s.node.State()
 	var err error
 	if begin.ByIndex {
-		if state, err = s.reached(c.ctx, begin.Position.Number); err != nil {
+		if state, err = s.node.WaitForIndex(c.Ctx, begin.Position.Number); err != nil {
 			return nil, err
 		}
 	}
@@ -203,7 +207,7 @@ func (s *Server) stateAt(c *call, tenant string, begin stream.Start) (*fsm.State
 	if refusal == nil {
 		return state, nil
 	}
-	if state, err = s.confirmed(c.ctx); err != nil {
+	if state, err = s.node.ConfirmedState(c.Ctx); err != nil {
 		return nil, err
 	}
 	if refusal = begin.Check(state, tenant); refusal != nil {

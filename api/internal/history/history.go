@@ -1,15 +1,16 @@
-package api
+package history
 
 import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -23,41 +24,41 @@ const (
 
 // listHistory shows a tenant's events, newest first: those in the archive, or without an
 // archive that answers those that the state still holds.
-func listHistory(s *Server, c *call, st *fsm.State) (any, error) {
-	if _, err := tenantOf(c, st); err != nil {
+func (s *Service) listHistory(c *rest.Call, st *fsm.State) (any, error) {
+	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, err
 	}
-	p, err := c.page(historyOfMemory)
-	fromArchive := s.deps.Archive != nil && (err != nil || p.after == "")
+	p, err := c.Page(historyOfMemory)
+	fromArchive := s.deps.Archive != nil && (err != nil || p.After == "")
 	if fromArchive {
-		p, err = c.page(historyOfArchive)
+		p, err = c.Page(historyOfArchive)
 	}
 	if err != nil {
 		return nil, err
 	}
 	q := wire.HistoryQuery{
-		Fleet: c.query.Get("fleet"), Kind: c.query.Get("kind"), By: c.query.Get("by"), Cursor: p.after, Limit: p.limit,
+		Fleet: c.Query.Get("fleet"), Kind: c.Query.Get("kind"), By: c.Query.Get("by"), Cursor: p.After, Limit: p.Limit,
 	}
-	if q.Since, err = c.instant("since"); err != nil {
+	if q.Since, err = c.QueryTime("since"); err != nil {
 		return nil, err
 	}
-	if q.Until, err = c.instant("until"); err != nil {
+	if q.Until, err = c.QueryTime("until"); err != nil {
 		return nil, err
 	}
 	var out *wire.History
 	if fromArchive {
 		out, err = s.archivedHistory(c, st, q)
 	} else {
-		out, err = RecentHistory(st, c.param("tenant"), q)
+		out, err = RecentHistory(st, c.Param("tenant"), q)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if out.Archive == wire.ArchiveDown {
-		p.kind = historyOfMemory
+		p.Kind = historyOfMemory
 	}
 	if out.Next != "" {
-		out.Next = p.next(out.Next)
+		out.Next = p.Cursor(out.Next)
 	}
 	return out, nil
 }
@@ -68,8 +69,8 @@ const maxHistory = 5 * time.Second
 
 // archivedHistory returns a page from the archive. If the archive does not answer, a new list
 // comes from the state, unless only the archive can have what is asked for.
-func (s *Server) archivedHistory(c *call, st *fsm.State, q wire.HistoryQuery) (*wire.History, error) {
-	ctx, tenant := c.ctx, c.param("tenant")
+func (s *Service) archivedHistory(c *rest.Call, st *fsm.State, q wire.HistoryQuery) (*wire.History, error) {
+	ctx, tenant := c.Ctx, c.Param("tenant")
 	if s.deps.Archive.Status().State != wire.ArchiveOK {
 		limited, cancel := context.WithTimeout(ctx, maxHistory)
 		defer cancel()
@@ -79,8 +80,8 @@ func (s *Server) archivedHistory(c *call, st *fsm.State, q wire.HistoryQuery) (*
 	if err == nil {
 		return out, nil
 	}
-	refusal := s.archiveRefusal(c, err)
-	if problemOf(refusal).Code != wire.CodeArchiveUnavailable || q.Cursor != "" {
+	refusal := s.node.ArchiveError(c, err)
+	if problem.From(refusal).Code != wire.CodeArchiveUnavailable || q.Cursor != "" {
 		return nil, refusal
 	}
 	if out, err = RecentHistory(st, tenant, q); err != nil {
@@ -93,29 +94,6 @@ func (s *Server) archivedHistory(c *call, st *fsm.State, q wire.HistoryQuery) (*
 	return out, nil
 }
 
-// archiveRefusal returns the refusal for an error of the archive. Details of its
-// failures go to the log only.
-func (s *Server) archiveRefusal(c *call, err error) error { return s.archiveError(c.ctx, c.id, err) }
-
-// queryTimeout is the archive's error for a query that took too long.
-type queryTimeout interface {
-	error
-	// TimeoutDetail returns a message for the client, without details of the database.
-	TimeoutDetail() string
-}
-
-// archiveError is archiveRefusal for event streams, which outlive the context of their call.
-func (s *Server) archiveError(ctx context.Context, requestID string, err error) error {
-	if code := fsm.CodeOf(err); code != "" && code != fsm.CodeUnavailable || ctx.Err() != nil {
-		return err
-	}
-	s.log.Warn("archive query failed", "request_id", requestID, "error", err)
-	if timeout, ok := errors.AsType[queryTimeout](err); ok {
-		return refuse(wire.CodeArchiveUnavailable, "%s", timeout.TimeoutDetail())
-	}
-	return refuse(wire.CodeArchiveUnavailable, "the archive database is unavailable")
-}
-
 // RecentHistory returns a page of the events that a state still holds, newest first: the
 // history without an archive.
 func RecentHistory(st *fsm.State, tenant string, q wire.HistoryQuery) (*wire.History, error) {
@@ -126,7 +104,7 @@ func RecentHistory(st *fsm.State, tenant string, q wire.HistoryQuery) (*wire.His
 	var events []*fsmpb.Event
 	for ev := range st.EventSummaries(max(1, own.GetFirstSeq()) - 1) {
 		if out.CompleteSince == nil {
-			first := instantJSON(ev.GetAt())
+			first := rest.Time(ev.GetAt())
 			out.CompleteSince = &first
 		}
 		if before > 0 && ev.GetSeq() >= before {
@@ -152,8 +130,8 @@ func RecentHistory(st *fsm.State, tenant string, q wire.HistoryQuery) (*wire.His
 	return out, nil
 }
 
-// encodeEvent returns an event as JSON. Streams and history show the same.
-func encodeEvent(ev *fsmpb.Event) ([]byte, error) {
+// EncodeEvent returns an event as JSON. Streams and history show the same.
+func EncodeEvent(ev *fsmpb.Event) ([]byte, error) {
 	j, err := eventJSON(ev)
 	if err != nil {
 		return nil, err
@@ -167,7 +145,7 @@ func eventJSON(ev *fsmpb.Event) (wire.Event, error) {
 		return wire.Event{}, fmt.Errorf("encode event %d as JSON: %w", ev.GetSeq(), err)
 	}
 	return wire.Event{
-		Seq: ev.GetSeq(), TenantSeq: ev.GetTenantSeq(), Index: ev.GetIndex(), At: instantJSON(ev.GetAt()),
+		Seq: ev.GetSeq(), TenantSeq: ev.GetTenantSeq(), Index: ev.GetIndex(), At: rest.Time(ev.GetAt()),
 		Tenant: ev.GetTenant(), Fleet: ev.GetFleet(), Kind: fsm.EventKind(ev), By: ev.GetBy(),
 		Data: json.RawMessage(data),
 	}, nil

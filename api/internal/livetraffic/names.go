@@ -1,8 +1,7 @@
-package api
+package livetraffic
 
 import (
-	"slices"
-
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -16,9 +15,9 @@ import (
 // maxSharedWith is the number of other clusters that are named if several share their statistics.
 const maxSharedWith = 10
 
-// nameClusters replaces statistics names with the names of the clusters in service. Clusters that share
+// NameClusters replaces statistics names with the names of the clusters in service. Clusters that share
 // statistics get a row each. Other names, such as those from a bootstrap, stay.
-func nameClusters(st *fsm.State, f *fsmpb.Fleet, live *traffic.Fleet) {
+func NameClusters(st *fsm.State, f *fsmpb.Fleet, live *traffic.Fleet) {
 	if len(live.Clusters) == 0 {
 		return
 	}
@@ -29,7 +28,7 @@ func nameClusters(st *fsm.State, f *fsmpb.Fleet, live *traffic.Fleet) {
 	}
 	named := make([]wire.ClusterTraffic, 0, len(live.Clusters))
 	for _, row := range live.Clusters {
-		clusters := sortedSet(byStat[row.Name])
+		clusters := rest.SortedSet(byStat[row.Name])
 		if len(clusters) == 0 {
 			named = append(named, row)
 		}
@@ -46,7 +45,7 @@ func nameClusters(st *fsm.State, f *fsmpb.Fleet, live *traffic.Fleet) {
 	live.Clusters = named
 }
 
-// nameListeners adds the listeners in service that use each stat_prefix. Call it after nameClusters.
+// nameListeners adds the listeners in service that use each stat_prefix. Call it after NameClusters.
 func nameListeners(st *fsm.State, f *fsmpb.Fleet, live *traffic.Fleet) {
 	if len(live.Listeners) == 0 {
 		return
@@ -66,7 +65,7 @@ func nameListeners(st *fsm.State, f *fsmpb.Fleet, live *traffic.Fleet) {
 	for i := range live.Listeners {
 		row := &live.Listeners[i]
 		listeners := byStat[revision.ChainStats{Protocol: row.Protocol, Name: row.Name}]
-		row.Listeners = append([]string{}, sortedSet(listeners)...)
+		row.Listeners = append([]string{}, rest.SortedSet(listeners)...)
 	}
 	inheritFailures(live, tcpClusters)
 }
@@ -82,14 +81,9 @@ func inheritFailures(live *traffic.Fleet, clusters map[string][]string) {
 	}
 	for i := range live.Listeners {
 		row := &live.Listeners[i]
-		to := sortedSet(clusters[row.Name])
+		to := rest.SortedSet(clusters[row.Name])
 		if row.Protocol == "tcp" && row.Health == wire.TrafficHealthy && len(to) == 1 && failing[to[0]] != "" {
 			row.Health, row.Reason = wire.TrafficFailing, "cluster "+to[0]+": "+failing[to[0]]
 		}
 	}
-}
-
-func sortedSet(names []string) []string {
-	slices.Sort(names)
-	return slices.Compact(names)
 }

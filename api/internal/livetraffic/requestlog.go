@@ -1,4 +1,4 @@
-package api
+package livetraffic
 
 import (
 	"cmp"
@@ -12,6 +12,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -24,28 +26,28 @@ import (
 // log, as gathered from a few nodes.
 const loggedRequestCost = 512
 
-func listRequests(s *Server, c *call, st *fsm.State) (any, error) {
-	f, err := fleetOf(c, st)
+func (s *Service) listRequests(c *rest.Call, st *fsm.State) (any, error) {
+	f, err := rest.FleetOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	seesClients := c.principal.Has(operator, f.GetTenant(), f.GetName())
-	if c.query.Get("client") != "" && !seesClients {
-		return nil, refuse(wire.CodeForbidden, "filtering by client needs the role operator for fleet %s", f.GetName())
+	seesClients := c.Principal.Has(rest.Operator, f.GetTenant(), f.GetName())
+	if c.Query.Get("client") != "" && !seesClients {
+		return nil, problem.New(wire.CodeForbidden, "filtering by client needs the role operator for fleet %s", f.GetName())
 	}
-	p, err := c.page("requests")
+	p, err := c.Page("requests")
 	if err != nil {
 		return nil, err
 	}
-	filter, err := c.requestFilter(p)
+	filter, err := requestFilter(c, p)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.reserve(loggedRequestCost * p.limit); err != nil {
+	if err := c.Reserve(loggedRequestCost * p.Limit); err != nil {
 		return nil, err
 	}
 	sent := time.Now()
-	answers, absent := s.gatherTraffic(c.ctx, &trafficpb.Query{
+	answers, absent := s.Gather(c.Ctx, &trafficpb.Query{
 		Tenant: f.GetTenant(), Fleets: []string{f.GetName()}, Requests: &trafficpb.RequestQuery{Entries: filter},
 	})
 	out, next := requestlog.Page(filter, answers, absent, sent)
@@ -53,21 +55,21 @@ func listRequests(s *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode the cursor: %w", err)
 	}
-	out.Cursor = p.next(string(cursor))
+	out.Cursor = p.Cursor(string(cursor))
 	if !seesClients {
 		for i := range out.Items {
 			out.Items[i].Client = ""
 		}
 	}
 	if filter.After == nil {
-		out.Hint = nodeRestart(st, f, answers, requestlog.CoveredFrom(filter, &out, sent))
+		out.Hint = DescribeRestart(st, f, answers, requestlog.CoveredFrom(filter, &out, sent))
 	}
 	out.Hint = cmp.Or(requestLogHint(st, f, &out, answers), out.Hint)
 	return out, nil
 }
 
-// nodeRestart names the last node that started after from, if the fleet had a proxy before that.
-func nodeRestart(st *fsm.State, f *fsmpb.Fleet, answers []*trafficpb.Answer, from time.Time) string {
+// DescribeRestart names the last node that started after from, if the fleet had a proxy before that.
+func DescribeRestart(st *fsm.State, f *fsmpb.Fleet, answers []*trafficpb.Answer, from time.Time) string {
 	last := &trafficpb.RequestAnswer{Started: from.UnixNano()}
 	for _, a := range answers {
 		if a.GetRequests().GetStarted() > last.Started {
@@ -86,25 +88,25 @@ func nodeRestart(st *fsm.State, f *fsmpb.Fleet, answers []*trafficpb.Answer, fro
 	return ""
 }
 
-func (c *call) requestFilter(p page) (*trafficpb.RequestFilter, error) {
-	since, err := c.duration("since", math.MaxInt64)
-	if err != nil || c.query.Has("since") && since < time.Millisecond {
-		return nil, refuseParameter("since", "must be a positive duration such as 10m, not %q", c.query.Get("since"))
+func requestFilter(c *rest.Call, p rest.Page) (*trafficpb.RequestFilter, error) {
+	since, err := c.QueryDuration("since", math.MaxInt64)
+	if err != nil || c.Query.Has("since") && since < time.Millisecond {
+		return nil, problem.InvalidParameter("since", "must be a positive duration such as 10m, not %q", c.Query.Get("since"))
 	}
 	out := &trafficpb.RequestFilter{
-		Host: c.query.Get("host"), PathPrefix: c.query.Get("path"), RequestId: c.query.Get("request_id"),
-		SinceMs: since.Milliseconds(), Limit: uint32(p.limit),
+		Host: c.Query.Get("host"), PathPrefix: c.Query.Get("path"), RequestId: c.Query.Get("request_id"),
+		SinceMs: since.Milliseconds(), Limit: uint32(p.Limit),
 	}
-	if out.MinStatus, out.EndStatus, err = statusRange(c.query.Get("status")); err != nil {
+	if out.MinStatus, out.EndStatus, err = statusRange(c.Query.Get("status")); err != nil {
 		return nil, err
 	}
-	if out.Clients, err = clientRange(c.query.Get("client")); err != nil {
+	if out.Clients, err = clientRange(c.Query.Get("client")); err != nil {
 		return nil, err
 	}
-	if c.query.Get("cursor") != "" {
+	if c.Query.Get("cursor") != "" {
 		out.After = &trafficpb.RequestCursor{}
-		if proto.Unmarshal([]byte(p.after), out.After) != nil {
-			return nil, refuse(wire.CodeInvalidCursor, "the cursor is not valid; use the cursor of an earlier response")
+		if proto.Unmarshal([]byte(p.After), out.After) != nil {
+			return nil, problem.New(wire.CodeInvalidCursor, "the cursor is not valid; use the cursor of an earlier response")
 		}
 	}
 	return out, nil
@@ -123,7 +125,7 @@ func statusRange(text string) (first, end uint32, err error) {
 	case err == nil && !class && (n == 0 || n >= 100 && n <= 999):
 		return uint32(n), uint32(n + 1), nil
 	}
-	return 0, 0, refuseParameter("status", "must be a status such as 404 or a class such as 5xx, not %q", text)
+	return 0, 0, problem.InvalidParameter("status", "must be a status such as 404 or a class such as 5xx, not %q", text)
 }
 
 // clientRange turns an IP address or a CIDR range into a range.
@@ -132,7 +134,7 @@ func clientRange(text string) (string, error) {
 		return netip.PrefixFrom(ip.Unmap(), ip.Unmap().BitLen()).String(), nil
 	}
 	if _, err := netip.ParsePrefix(text); err != nil && text != "" {
-		return "", refuseParameter("client", "must be an IP address or a CIDR range, not %q", text)
+		return "", problem.InvalidParameter("client", "must be an IP address or a CIDR range, not %q", text)
 	}
 	return text, nil
 }

@@ -1,4 +1,4 @@
-package api
+package pipeline
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 
 	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -18,35 +20,32 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/oidcdiscovery"
 )
 
-// maxMessageBytes is the length of a change message. A longer message gets invalid_argument.
-const maxMessageBytes = 4096
-
 // changeSet converts a change set into a command.
 type changeSet struct {
-	decoder
+	*decode.Decoder
 	to    *fsmpb.ChangeFleet
 	notes *lint.Change
 	// first has the path where each resource is named first.
 	first map[resourceID]string
 }
 
-// changeSetBody is the request body for a change set.
-type changeSetBody struct {
+// ChangeSetBody is the request body for a change set.
+type ChangeSetBody struct {
 	wire.ChangeSet
 	// Delete hides the field of ChangeSet. Like Upsert, it is decoded item by item, because there
 	// may be hundreds of thousands.
 	Delete []json.RawMessage `json:"delete"`
 }
 
-// decodeChangeSet decodes a change set with all its resources and documents, or returns all
+// DecodeChangeSet decodes a change set with all its resources and documents, or returns all
 // validation errors. It stops when the context is done.
-func (s *Server) decodeChangeSet(ctx context.Context, raw []byte, to *fsmpb.ChangeFleet) (*changeRequest, error) {
+func (s *Service) DecodeChangeSet(ctx context.Context, raw []byte, to *fsmpb.ChangeFleet) (*ChangeRequest, error) {
 	if raw == nil {
-		return nil, refuseAll([]wire.FieldError{{Detail: "a change set is required", Code: wire.CodeInvalid}})
+		return nil, problem.InvalidBody([]wire.FieldError{{Detail: "a change set is required", Code: wire.CodeInvalid}})
 	}
-	var in changeSetBody
-	d := decodeBody(raw, &in)
-	ch := s.changeSet(ctx, d, &in, to)
+	var in ChangeSetBody
+	d := rest.DecodeBody(raw, &in)
+	ch := s.ConvertChangeSet(ctx, d, &in, to)
 	if ctx.Err() != nil {
 		return ch, ctx.Err()
 	}
@@ -58,16 +57,16 @@ func (s *Server) decodeChangeSet(ctx context.Context, raw []byte, to *fsmpb.Chan
 	return ch, d.Err()
 }
 
-// changeSet fills a command with the raw items of a change set, and returns the whole request. It
+// ConvertChangeSet fills a command with the raw items of a change set, and returns the whole request. It
 // records errors in d.
-func (s *Server) changeSet(ctx context.Context, d decoder, in *changeSetBody, to *fsmpb.ChangeFleet) *changeRequest {
+func (s *Service) ConvertChangeSet(ctx context.Context, d *decode.Decoder, in *ChangeSetBody, to *fsmpb.ChangeFleet) *ChangeRequest {
 	c := &changeSet{
-		decoder: d, to: to, first: map[resourceID]string{},
+		Decoder: d, to: to, first: map[resourceID]string{},
 		notes: &lint.Change{Tenant: to.Tenant, Fleet: to.Fleet},
 	}
-	to.Message = c.Text("message", in.Message, maxMessageBytes)
+	to.Message = c.Text("message", in.Message, rest.MaxMessageBytes)
 	to.ExpectRevision = in.ExpectRevision
-	to.Strategy = c.strategy("strategy", in.Strategy)
+	to.Strategy = DecodeStrategy(c.Decoder, "strategy", in.Strategy)
 	switch in.Mode {
 	case wire.ModeMerge, "":
 	case wire.ModeReplace:
@@ -93,7 +92,7 @@ func (s *Server) changeSet(ctx context.Context, d decoder, in *changeSetBody, to
 		Retranslate: in.Retranslate || len(in.Enable) > 0, Enable: in.Enable, OIDCProviders: in.OIDCProviders,
 		PrunePolicies: in.PrunePolicies, PruneIngresses: in.PruneIngresses,
 	}
-	c.checkOIDCProviders(in.OIDCProviders)
+	checkOIDCProviders(c.Decoder, in.OIDCProviders)
 	for i := 0; i < len(in.Enable) && more(); i++ {
 		known := []string{wire.FeatureRequests, wire.FeaturePolicies, wire.FeatureIngressParity, wire.FeatureDiscoveredManagers}
 		if !slices.Contains(known, in.Enable[i]) {
@@ -106,10 +105,10 @@ func (s *Server) changeSet(ctx context.Context, d decoder, in *changeSetBody, to
 	}
 	if in.Documents != nil {
 		var errs [][]wire.FieldError
-		req.Documents, errs = s.translations.Admit(ctx, in.Documents)
+		req.Documents, errs = s.deps.Translations.Admit(ctx, in.Documents)
 		for i := 0; i < len(errs) && more(); i++ {
 			path := decode.ItemPath("documents", i)
-			c.addErrors(path, errs[i])
+			c.AddErrors(path, errs[i])
 			if id := req.Documents[i].ID(); id != "" {
 				c.once(path, fsm.TypeDocument, id)
 			}
@@ -123,22 +122,14 @@ func (s *Server) changeSet(ctx context.Context, d decoder, in *changeSetBody, to
 			c.once(path, fsm.TypeDocument, id)
 		}
 	}
-	return &changeRequest{command: to, request: req, lint: c.notes}
+	return &ChangeRequest{Command: to, Request: req, Lint: c.notes}
 }
 
-func (d decoder) checkOIDCProviders(providers map[string]wire.OIDCProvider) {
+func checkOIDCProviders(d *decode.Decoder, providers map[string]wire.OIDCProvider) {
 	for _, issuer := range slices.Sorted(maps.Keys(providers)) {
 		if field, err := oidcdiscovery.Check(providers[issuer]); err != nil {
 			d.Fail(wire.CodeInvalid, "oidc_providers", "%s of %.200q %v", field, issuer, err)
 		}
-	}
-}
-
-// addErrors records errors whose paths are relative to the item at path.
-func (d decoder) addErrors(path string, errs []wire.FieldError) {
-	for _, e := range errs {
-		e.Path = strings.TrimSuffix(path+"."+e.Path, ".")
-		d.Errors = append(d.Errors, e)
 	}
 }
 
@@ -153,7 +144,7 @@ func (c *changeSet) upsert(path string, res *fsmpb.Resource, notes []wire.FieldE
 		return
 	}
 	c.notes.Warnings = append(c.notes.Warnings, notes...)
-	if detail := checkFreeName(res.GetName()); detail != "" {
+	if detail := rest.CheckName(res.GetName()); detail != "" {
 		c.Fail(wire.CodeInvalidName, path+".name", "%s", detail)
 		return
 	}
@@ -172,12 +163,12 @@ func (c *changeSet) remove(path string, raw json.RawMessage) {
 	switch {
 	case k.Type == wire.TypeDocument || !fsm.IsServed(url):
 		c.Fail(wire.CodeUnknownType, path+".type", "%q is not a resource type; to delete a document, use \"delete_documents\"", k.Type)
-	case !plausibleType(k.Type):
+	case !rest.IsPlausibleType(k.Type):
 		c.Fail(wire.CodeUnknownType, path+".type", "%q is neither a short type name (such as \"cluster\") nor a type URL", k.Type)
 	case url == fsm.TypeEndpoints || url == fsm.TypeSecret:
 		c.Fail(wire.CodeNotStaged, path+".type", "resources of type %s belong to the tenant, not to a fleet, and cannot be deleted in a change set", k.Type)
 	}
-	if detail := checkFreeName(k.Name); detail != "" {
+	if detail := rest.CheckName(k.Name); detail != "" {
 		c.Fail(wire.CodeInvalidName, path+".name", "%s", detail)
 	}
 	if len(c.Errors) == before && c.once(path, url, k.Name) {
@@ -190,7 +181,7 @@ func (c *changeSet) once(path, url, name string) bool {
 	k := resourceID{url, name}
 	if earlier, twice := c.first[k]; twice {
 		c.Fail(wire.CodeDuplicateName, path,
-			"%s %q appears twice in the change set, first at %s", changeType(url), name, earlier)
+			"%s %q appears twice in the change set, first at %s", rest.TypeName(url), name, earlier)
 		return false
 	}
 	c.first[k] = path

@@ -1,4 +1,4 @@
-package api
+package pipeline
 
 import (
 	"cmp"
@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/org/envoy-control-plane/api/internal/livetraffic"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
@@ -16,8 +18,8 @@ import (
 // maxImpact is the number of affected rules that a dry run lists, busiest first. The rest are only counted.
 const maxImpact = 100
 
-// addImpact adds the affected rules to a dry run. Whoever may preview a fleet's change may also read its traffic.
-func addImpact(ctx context.Context, r *review.Review, body *wire.Changed) error {
+// AddImpact adds the affected rules to a dry run. Whoever may preview a fleet's change may also read its traffic.
+func AddImpact(ctx context.Context, r *review.Review, body *wire.Changed) error {
 	if len(body.Changed) == 0 {
 		return nil
 	}
@@ -43,7 +45,7 @@ func addImpact(ctx context.Context, r *review.Review, body *wire.Changed) error 
 
 // earlierTraffic returns the statistics of the old rules. It is truncated if a node does not respond,
 // since a rule without requests may then not be idle.
-func (s *Server) earlierTraffic(ctx context.Context, tenant, fleet string, changes []impact.Change) traffic.Routes {
+func (s *Service) earlierTraffic(ctx context.Context, tenant, fleet string, changes []impact.Change) traffic.Routes {
 	var names []string
 	for _, change := range changes {
 		if change.Old != nil {
@@ -54,10 +56,10 @@ func (s *Server) earlierTraffic(ctx context.Context, tenant, fleet string, chang
 		return traffic.Routes{}
 	}
 	rows := &trafficpb.Selection{WindowMs: traffic.MaxWindow.Milliseconds(), Routes: true, Brief: true}
-	if len(names) <= maxNamedRoutes {
-		rows.Clusters = sortedSet(names)
+	if len(names) <= livetraffic.MaxNamedRoutes {
+		rows.Clusters = rest.SortedSet(names)
 	}
-	answers, absent := s.gatherTraffic(ctx, &trafficpb.Query{Tenant: tenant, Fleets: []string{fleet}, Rows: rows})
+	answers, absent := s.deps.Traffic.Gather(ctx, &trafficpb.Query{Tenant: tenant, Fleets: []string{fleet}, Rows: rows})
 	routes := traffic.MergeRoutes(answers)[fleet]
 	routes.Truncated = routes.Truncated || len(absent) > 0
 	return routes

@@ -1,10 +1,14 @@
-package api
+package pipeline
 
 import (
 	"cmp"
 	"slices"
 
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/review"
+	"github.com/org/envoy-control-plane/api/internal/seal"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -14,47 +18,47 @@ import (
 
 // This file describes a request in the terms of package review.
 
-func (s *Server) newReview(c *call, intent review.Intent) *review.Review {
+func (s *Service) newReview(c *rest.Call, intent review.Intent) *review.Review {
 	return review.New(review.Deps{
 		Probes:     s.deps.Probes,
-		LogProbe:   func(fleet string, plan *preflight.Plan) { s.logProbe(c, fleet, plan) },
-		ShareProbe: s.shareProbe,
+		LogProbe:   func(fleet string, plan *preflight.Plan) { s.deps.Traffic.LogProbe(c, fleet, plan) },
+		ShareProbe: s.deps.Traffic.ShareProbe,
 		Traffic:    s.earlierTraffic,
-		Sites:      s.sites,
+		Sites:      s.deps.SiteLists,
 		Explained: func(st *fsm.State, fleet string, rev *fsm.Revision) explain.Fleet {
-			return explainedFleet(c, st, fleet, rev)
+			return fleetstate.ExplainableFor(c, st, fleet, rev)
 		},
-		Translations: s.translations,
-		SameValue:    s.sameValue,
-		Reserve:      c.reserve,
-		EndTurn:      c.endTurn,
+		Translations: s.deps.Translations,
+		SameValue:    func(a, b *fsmpb.Secret) bool { return seal.SameValue(s.deps.Sealer, a, b) },
+		Reserve:      c.Reserve,
+		EndTurn:      c.EndTurn,
 	}, intent)
 }
 
 // intentOf completes a submission's intent from the request's parameters and headers.
-func (in *submission) intentOf(c *call) (review.Intent, error) {
-	mode := c.query.Get("probe")
+func (in *Submission) intentOf(c *rest.Call) (review.Intent, error) {
+	mode := c.Query.Get("probe")
 	modes := []string{wire.ProbeReport, wire.ProbeRefuse, wire.ProbeWait, wire.ProbeRecheck, wire.ProbeOff}
-	if c.query.Has("probe") && !slices.Contains(modes, mode) {
-		return review.Intent{}, refuseParameter("probe", "must be report, refuse, wait, recheck or off, not %.40q", mode)
+	if c.Query.Has("probe") && !slices.Contains(modes, mode) {
+		return review.Intent{}, problem.InvalidParameter("probe", "must be report, refuse, wait, recheck or off, not %.40q", mode)
 	}
-	force, forceErr := c.flag("force")
-	dry, dryErr := c.flag("dry_run")
+	force, forceErr := c.QueryBool("force")
+	dry, dryErr := c.QueryBool("dry_run")
 	intent := review.Intent{
-		Kind: in.kind, Probe: mode, Force: force, DryRun: dry || in.dryRun, Quick: in.quick,
-		KnownFindings: c.asksFor(wire.HeaderFindings), AllFindings: c.asksFor(wire.HeaderReview), HasFleet: c.has,
+		Kind: in.Kind, Probe: mode, Force: force, DryRun: dry || in.DryRun, Quick: in.Quick,
+		KnownFindings: c.HeaderBool(wire.HeaderFindings), AllFindings: c.HeaderBool(wire.HeaderReview), HasFleet: c.HasRole,
 	}
-	if ch := in.change; ch != nil {
-		intent.Force = ch.command.GetForce() && !ch.excused
-		intent.Urgent = ch.command.GetStrategy().GetPreset() == "now"
+	if ch := in.Change; ch != nil {
+		intent.Force = ch.Command.GetForce() && !ch.excused
+		intent.Urgent = ch.Command.GetStrategy().GetPreset() == "now"
 	}
 	return intent, cmp.Or(forceErr, dryErr)
 }
 
 // scope returns what the current attempt touches.
 func (p *pipeline) scope() review.Scope {
-	scope := review.Scope{Tenant: p.c.param("tenant"), Fleet: p.c.param("fleet"), Bundled: p.bundled}
-	for _, part := range partsOf(p.complete) {
+	scope := review.Scope{Tenant: p.c.Param("tenant"), Fleet: p.c.Param("fleet"), Bundled: p.Bundled}
+	for _, part := range PartsOf(p.complete) {
 		if put := part.GetPutEndpoints(); put != nil {
 			scope.Services = append(scope.Services, put.GetService())
 		}
@@ -65,20 +69,20 @@ func (p *pipeline) scope() review.Scope {
 			}
 		}
 	}
-	if ch := p.change; ch != nil {
-		scope.Fleet = ch.command.GetFleet()
-		scope.Awaited = ch.request.With.Secrets
-		scope.Placeholders = ch.placeholders
-		scope.WritesTLS = slices.ContainsFunc(ch.command.GetUpsert(), isListenerWithSecrets)
-		if p.kind == review.Edit { // the caller of a revert has never seen its change set
+	if ch := p.Change; ch != nil {
+		scope.Fleet = ch.Command.GetFleet()
+		scope.Awaited = ch.Request.With.Secrets
+		scope.Placeholders = ch.Placeholders
+		scope.WritesTLS = slices.ContainsFunc(ch.Command.GetUpsert(), isListenerWithSecrets)
+		if p.Kind == review.Edit { // the caller of a revert has never seen its change set
 			scope.Named = ch.namedRemovals()
 		}
 	}
 	return scope
 }
 
-// partsOf returns the commands of a batch, or else the command itself.
-func partsOf(command *fsmpb.Command) []*fsmpb.Command {
+// PartsOf returns the commands of a batch, or else the command itself.
+func PartsOf(command *fsmpb.Command) []*fsmpb.Command {
 	if batch := command.GetBatch(); batch != nil {
 		return batch.GetCommands()
 	}
@@ -90,8 +94,8 @@ func isListenerWithSecrets(res *fsmpb.Resource) bool {
 		slices.ContainsFunc(res.GetReferences(), func(r *fsmpb.Reference) bool { return r.GetKind() == fsmpb.Reference_SECRET })
 }
 
-func (ch *changeRequest) namedRemovals() review.Named {
-	named, req := ch.named, ch.request
+func (ch *ChangeRequest) namedRemovals() review.Named {
+	named, req := ch.Named, ch.Request
 	for _, doc := range req.Documents {
 		named.Written = append(named.Written, doc.ID())
 	}
@@ -102,14 +106,14 @@ func (ch *changeRequest) namedRemovals() review.Named {
 	return named
 }
 
-// markFindings adapts the findings among a translation's notices to what the client understands.
-func (c *call) markFindings(notices []wire.FieldError, dry bool) []wire.FieldError {
+// MarkFindings adapts the findings among a translation's notices to what the client understands.
+func MarkFindings(c *rest.Call, notices []wire.FieldError, dry bool) []wire.FieldError {
 	switch {
-	case c.asksFor(wire.HeaderReview):
+	case c.HeaderBool(wire.HeaderReview):
 		for i, n := range notices {
 			notices[i].Finding = n.IsFinding() || n.Code == wire.CodeRetranslated
 		}
-	case dry && !c.asksFor(wire.HeaderFindings):
+	case dry && !c.HeaderBool(wire.HeaderFindings):
 		return slices.DeleteFunc(notices, wire.FieldError.IsFinding)
 	}
 	return notices

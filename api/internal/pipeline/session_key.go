@@ -1,4 +1,4 @@
-package api
+package pipeline
 
 import (
 	"cmp"
@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
+	"github.com/org/envoy-control-plane/api/internal/seal"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -16,29 +19,29 @@ import (
 //
 // Each policy needs its own key, or its cookies would open the sites of the others. Nodes never
 // delete a key, because a rollback may need it again.
-func (s *Server) withSessionKeys(c *call, st *fsm.State, command *fsmpb.Command, ch *changeRequest) (*fsmpb.Command, error) {
-	if ch.plan == nil {
+func (s *Service) withSessionKeys(c *rest.Call, st *fsm.State, command *fsmpb.Command, ch *ChangeRequest) (*fsmpb.Command, error) {
+	if ch.Plan == nil {
 		return command, nil
 	}
-	tenant, fleet := ch.request.Tenant, ch.request.Fleet
+	tenant, fleet := ch.Request.Tenant, ch.Request.Fleet
 	var puts []*fsmpb.Command
-	for _, name := range ch.plan.SessionKeys(fleet) {
+	for _, name := range ch.Plan.SessionKeys(fleet) {
 		if x, exists := st.Secret(tenant, name); exists {
 			if !fsm.Serves(x, fleet) || x.GetInfo().GetKind() != "generic_secret" {
-				ch.plan.Warnings = append(ch.plan.Warnings, wire.FieldError{Detail: fmt.Sprintf(
+				ch.Plan.Warnings = append(ch.Plan.Warnings, wire.FieldError{Detail: fmt.Sprintf(
 					"the fleet cannot use the secret %q as a session key, so nobody can sign in; delete it, and apply again", name)})
 			}
 			continue
 		}
-		if s.deps.Secrets == nil {
-			return nil, errSecretsDisabled()
+		if s.deps.Sealer == nil {
+			return nil, seal.DisabledError()
 		}
 		raw := fmt.Appendf(nil, `{"generic_secret": {"secret": {"inline_string": %q}}}`, rand.Text()+rand.Text())
-		plain, info, notes := s.deps.Resources.DecodeSecret(c.ctx, name, raw)
+		plain, info, notes := s.deps.Resources.DecodeSecret(c.Ctx, name, raw)
 		if info == nil {
-			return nil, cmp.Or(c.ctx.Err(), error(refuseAll(notes)))
+			return nil, cmp.Or(c.Ctx.Err(), error(problem.InvalidBody(notes)))
 		}
-		put := s.sealed(tenant, name, plain)
+		put := seal.Secret(s.deps.Sealer, tenant, name, plain)
 		put.Info, put.Fleets, put.Within = info, []string{fleet}, []string{fleet}
 		puts = append(puts, &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: put}})
 	}

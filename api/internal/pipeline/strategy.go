@@ -1,19 +1,19 @@
-package api
+package pipeline
 
 import (
-	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// strategy converts a strategy, nil for none. What it leaves out is as in the default preset.
-func (d decoder) strategy(path string, in *wire.Strategy) *fsmpb.Strategy {
+// DecodeStrategy converts a strategy, nil for none. What it leaves out is as in the default preset.
+func DecodeStrategy(d *decode.Decoder, path string, in *wire.Strategy) *fsmpb.Strategy {
 	if in == nil {
 		return nil
 	}
@@ -27,55 +27,36 @@ func (d decoder) strategy(path string, in *wire.Strategy) *fsmpb.Strategy {
 	before, s := len(d.Errors), fsm.Preset(fsm.DefaultStrategy)
 	s.Preset, s.Steps = "", nil
 	for i, step := range in.Steps {
-		s.Steps = append(s.Steps, d.step(decode.ItemPath(path+".steps", i), step))
+		s.Steps = append(s.Steps, decodeStep(d, decode.ItemPath(path+".steps", i), step))
 	}
-	d.parse(path+".timeout", in.Timeout, `a duration such as "30s"`, millis(&s.TimeoutMs))
-	d.parse(path+".bake", in.Bake, `a duration such as "30s"`, millis(&s.BakeMs))
-	d.parse(path+".tolerate", in.Tolerate, `a percentage such as "1%"`, func(text string) bool {
+	d.Parse(path+".timeout", in.Timeout, `a duration such as "30s"`, decode.Millis(&s.TimeoutMs))
+	d.Parse(path+".bake", in.Bake, `a duration such as "30s"`, decode.Millis(&s.BakeMs))
+	d.Parse(path+".tolerate", in.Tolerate, `a percentage such as "1%"`, func(text string) bool {
 		number, found := strings.CutSuffix(text, "%")
 		n, err := strconv.ParseFloat(number, 64)
 		s.ToleratePercent = n
 		return found && err == nil
 	})
-	d.word(path+".on_failure", in.OnFailure, wire.OnFailureReturn, wire.OnFailureHold)
+	d.OneOf(path+".on_failure", in.OnFailure, wire.OnFailureReturn, wire.OnFailureHold)
 	s.Hold = in.OnFailure == wire.OnFailureHold
 	if err := fsm.CheckStrategy(s); err != nil && d.Valid(path) && len(d.Errors) == before {
-		d.Fail(wire.CodeInvalid, path, "%s", reword(err))
+		d.Fail(wire.CodeInvalid, path, "%s", problem.Detail(err))
 	}
 	return s
 }
 
-func (d decoder) step(path string, in wire.StrategyStep) *fsmpb.StrategyStep {
+func decodeStep(d *decode.Decoder, path string, in wire.StrategyStep) *fsmpb.StrategyStep {
 	s := &fsmpb.StrategyStep{
 		Proxies: in.Proxies, PerBuild: in.Per == wire.PerBuild, EachZone: in.Per == wire.PerZone,
 		Selector: in.Selector, Percent: in.Percent, Approval: in.Approval,
 	}
-	d.word(path+".per", in.Per, wire.PerBuild, wire.PerZone)
-	d.parse(path+".bake", in.Bake, `a duration such as "30s"`, millis(&s.BakeMs))
+	d.OneOf(path+".per", in.Per, wire.PerBuild, wire.PerZone)
+	d.Parse(path+".bake", in.Bake, `a duration such as "30s"`, decode.Millis(&s.BakeMs))
 	return s
 }
 
-// parse parses the text of a field, if it is there.
-func (d decoder) parse(path, text, wanted string, parse func(text string) bool) {
-	if d.Valid(path) && !parse(text) {
-		d.Fail(wire.CodeInvalid, path, "must be %s, not %.40q", wanted, text)
-	}
-}
-
-func (d decoder) word(path, text string, words ...string) {
-	d.parse(path, text, strings.Join(words, " or "), func(text string) bool { return slices.Contains(words, text) })
-}
-
-func millis(to *int64) func(text string) bool {
-	return func(text string) bool {
-		duration, err := time.ParseDuration(text)
-		*to = duration.Milliseconds()
-		return err == nil
-	}
-}
-
-// strategyJSON returns a strategy as clients write it, nil for none.
-func strategyJSON(s *fsmpb.Strategy) *wire.Strategy {
+// StrategyJSON returns a strategy as clients write it, nil for none.
+func StrategyJSON(s *fsmpb.Strategy) *wire.Strategy {
 	if s == nil {
 		return nil
 	}
@@ -83,7 +64,7 @@ func strategyJSON(s *fsmpb.Strategy) *wire.Strategy {
 		return &wire.Strategy{Preset: s.GetPreset()}
 	}
 	out := &wire.Strategy{
-		Steps: []wire.StrategyStep{}, Timeout: millisJSON(s.GetTimeoutMs()), Bake: millisJSON(s.GetBakeMs()),
+		Steps: []wire.StrategyStep{}, Timeout: rest.FormatMillis(s.GetTimeoutMs()), Bake: rest.FormatMillis(s.GetBakeMs()),
 		Tolerate: strconv.FormatFloat(s.GetToleratePercent(), 'g', -1, 64) + "%", OnFailure: wire.OnFailureReturn,
 	}
 	if s.GetHold() {
@@ -100,11 +81,9 @@ func strategyJSON(s *fsmpb.Strategy) *wire.Strategy {
 			j.Per = wire.PerZone
 		}
 		if step.GetBakeMs() > 0 {
-			j.Bake = millisJSON(step.GetBakeMs())
+			j.Bake = rest.FormatMillis(step.GetBakeMs())
 		}
 		out.Steps = append(out.Steps, j)
 	}
 	return out
 }
-
-func millisJSON(ms int64) string { return (time.Duration(ms) * time.Millisecond).String() }

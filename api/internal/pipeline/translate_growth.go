@@ -1,8 +1,9 @@
-package api
+package pipeline
 
 import (
 	"fmt"
 
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -11,20 +12,20 @@ import (
 // command that passes all other guards, and would pass that one if the fleet had been retranslated
 // before. That needs no feature level, so it works before an upgrade is finalized. The command applies
 // only to the revision in st.
-func (ch *changeRequest) excuseGrowth(c *call, st *fsm.State) error {
-	to := ch.command
+func (ch *ChangeRequest) excuseGrowth(c *rest.Call, st *fsm.State) error {
+	to := ch.Command
 	if ch.excused { // for an earlier revision
 		to.Force = false
 		ch.excused = false
 	}
-	hasDrift := ch.plan != nil && len(ch.plan.Drift) > 0
+	hasDrift := ch.Plan != nil && len(ch.Plan.Drift) > 0
 	if to.Force || !hasDrift {
 		return nil
 	}
 	simulate := func(before *fsm.State, change *fsmpb.ChangeFleet) (*fsm.State, error) {
 		change.Tenant, change.Fleet = to.Tenant, to.Fleet
 		change.Translated = true
-		after, _, err := c.simulate(before, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}})
+		after, _, err := c.Simulate(before, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}})
 		return after, err
 	}
 	change := &fsmpb.ChangeFleet{Upsert: to.Upsert, Delete: to.Delete}
@@ -33,7 +34,7 @@ func (ch *changeRequest) excuseGrowth(c *call, st *fsm.State) error {
 	}
 	// The first baseline tests the user's own growth. The second reaches the guards that follow would_grow.
 	for _, baseline := range []*fsmpb.ChangeFleet{
-		{Upsert: ch.plan.Drift, Delete: ch.plan.Obsolete, Force: true, Strategy: to.Strategy},
+		{Upsert: ch.Plan.Drift, Delete: ch.Plan.Obsolete, Force: true, Strategy: to.Strategy},
 		{Upsert: paddingFor(to.Upsert), Force: true, Strategy: to.Strategy},
 	} {
 		before, err := simulate(st, baseline)

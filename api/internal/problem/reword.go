@@ -1,4 +1,4 @@
-package api
+package problem
 
 import (
 	"fmt"
@@ -159,8 +159,8 @@ var rewordings = []rewording{
 	},
 }
 
-// reword returns the detail of an error from package fsm as the API shows it.
-func reword(e *fsm.Error) string {
+// Detail returns the detail of an error from package fsm as the API shows it.
+func Detail(e *fsm.Error) string {
 	for _, r := range rewordings {
 		if r.code != e.Code {
 			continue

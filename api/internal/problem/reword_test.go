@@ -1,4 +1,4 @@
-package api
+package problem
 
 import (
 	"fmt"
@@ -45,7 +45,7 @@ func TestRewordingsKeepArguments(t *testing.T) {
 			}
 			args, formatted = append(args, arg), append(formatted, fmt.Sprintf(verb, arg))
 		}
-		got := problemOf(fsm.Refusal(r.code, r.from, args...)).Detail
+		got := From(fsm.Refusal(r.code, r.from, args...)).Detail
 		if want := fmt.Sprintf(r.to, formatted...); got != want || strings.Contains(got, "%!") {
 			t.Errorf("%q became\n%s\nwant\n%s", r.from, got, want)
 		}
@@ -72,7 +72,7 @@ func TestRewordLeavesUserTextAlone(t *testing.T) {
 			"a proxy already rejected the same change in revision 2: 100%\n" + quoted,
 		},
 	} {
-		if got := reword(&fsm.Error{Code: c.code, Detail: c.detail}); got != c.want {
+		if got := Detail(&fsm.Error{Code: c.code, Detail: c.detail}); got != c.want {
 			t.Errorf("%q became %q, want %q", c.detail, got, c.want)
 		}
 	}
@@ -81,7 +81,7 @@ func TestRewordLeavesUserTextAlone(t *testing.T) {
 // fsmRefusals returns the format strings of the errors in the source of package fsm, by code.
 func fsmRefusals(t *testing.T) map[fsm.Code][]string {
 	t.Helper()
-	names, err := filepath.Glob("../fsm/*.go")
+	names, err := filepath.Glob("../../../fsm/*.go")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package api
+package proxies
 
 import (
 	"bytes"
@@ -7,42 +7,45 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/org/envoy-control-plane/api/internal/agents"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
 )
 
-func listProxies(s *Server, c *call, st *fsm.State) (any, error) {
-	t, err := tenantOf(c, st)
+func (s *Service) listProxies(c *rest.Call, st *fsm.State) (any, error) {
+	t, err := rest.TenantOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	status, fleet := c.query.Get("status"), c.query.Get("fleet")
-	found := proxySearch(c.query.Get("search"))
+	status, fleet := c.Query.Get("status"), c.Query.Get("fleet")
+	found := proxySearch(c.Query.Get("search"))
 	switch status {
 	case "", wire.StatusConnected, wire.StatusDisconnected, wire.SyncRejected:
 	default:
-		return nil, refuseParameter("status", "must be %s, %s or %s", wire.StatusConnected, wire.StatusDisconnected, wire.SyncRejected)
+		return nil, problem.InvalidParameter("status", "must be %s, %s or %s", wire.StatusConnected, wire.StatusDisconnected, wire.SyncRejected)
 	}
-	p, err := c.page("proxies")
+	p, err := c.Page("proxies")
 	if err != nil {
 		return nil, err
 	}
 	keep := func(row *fsmpb.Proxy) bool {
-		return c.has(row.GetFleet()) && (fleet == "" || row.GetFleet() == fleet) && hasStatus(row, status) && found(row)
+		return c.HasRole(row.GetFleet()) && (fleet == "" || row.GetFleet() == fleet) && hasStatus(row, status) && found(row)
 	}
-	candidates := st.Proxies(t.GetName(), p.after)
+	candidates := st.Proxies(t.GetName(), p.After)
 	if fleet != "" {
-		candidates = st.ProxiesOfAfter(t.GetName(), fleet, p.after)
+		candidates = st.ProxiesOfAfter(t.GetName(), fleet, p.After)
 	}
-	rows, next := take(p, candidates, (*fsmpb.Proxy).GetId, keep)
-	reports, failed := s.reports(c.ctx, t.GetName(), rows...)
-	agents := s.agentReports(c.ctx, agentsQuery(st, t.GetName(), rows...))
-	p.missing = missing(failed, agents.Missing...)
-	meant := c.meantFleet(st)
-	return encode(p, rows, next, (*fsmpb.Proxy).GetId, func(row *fsmpb.Proxy) (wire.Proxy, error) {
-		return s.proxyJSON(c, st, row, reports[row.GetId()], agents, meant), nil
+	rows, next := rest.TakePage(p, candidates, (*fsmpb.Proxy).GetId, keep)
+	reports, failed := s.StreamReports(c.Ctx, t.GetName(), rows...)
+	agentReports := s.deps.Agents.Reports(c.Ctx, agents.BriefQuery(st, t.GetName(), rows...))
+	p.Missing = rest.MissingNodes(failed, agentReports.Missing...)
+	meant := FleetSuggester(c, st)
+	return rest.EncodePage(p, rows, next, (*fsmpb.Proxy).GetId, func(row *fsmpb.Proxy) (wire.Proxy, error) {
+		return s.ProxyJSON(c, st, row, reports[row.GetId()], agentReports, meant), nil
 	})
 }
 
@@ -83,51 +86,51 @@ func proxySearch(query string) func(*fsmpb.Proxy) bool {
 	}
 }
 
-func getProxy(s *Server, c *call, st *fsm.State) (any, error) {
+func (s *Service) getProxy(c *rest.Call, st *fsm.State) (any, error) {
 	row, err := proxyOf(c, st)
 	if err != nil {
-		if agent, missing := agentOf(c, st); missing == nil {
-			return nil, refuse(wire.CodeProxyNotFound, "proxy %q has an agent, but its Envoy has not connected; see `ecpctl agents get %s`",
+		if agent, missing := agents.Lookup(c, st); missing == nil {
+			return nil, problem.New(wire.CodeProxyNotFound, "proxy %q has an agent, but its Envoy has not connected; see `ecpctl agents get %s`",
 				agent.GetId(), wire.ShellWord(agent.GetId()))
 		}
 		return nil, s.orRefused(c, err)
 	}
-	reports, _ := s.reports(c.ctx, row.GetTenant(), row)
-	q := agentsQuery(st, row.GetTenant(), row)
+	reports, _ := s.StreamReports(c.Ctx, row.GetTenant(), row)
+	q := agents.BriefQuery(st, row.GetTenant(), row)
 	q.Brief = false
-	return s.proxyJSON(c, st, row, reports[row.GetId()], s.agentReports(c.ctx, q), c.meantFleet(st)), nil
+	return s.ProxyJSON(c, st, row, reports[row.GetId()], s.deps.Agents.Reports(c.Ctx, q), FleetSuggester(c, st)), nil
 }
 
 // orRefused adds to the refusal that there is no such proxy why the nodes refuse one of that name. Only who may know
 // all proxies of the tenant learns of it.
-func (s *Server) orRefused(c *call, err error) error {
-	if problemOf(err).Code != wire.CodeProxyNotFound || !c.has("") {
+func (s *Service) orRefused(c *rest.Call, err error) error {
+	if problem.From(err).Code != wire.CodeProxyNotFound || !c.HasRole("") {
 		return err
 	}
-	id := c.param("proxy")
-	reports, _ := s.reports(c.ctx, c.param("tenant"), &fsmpb.Proxy{Id: id})
+	id := c.Param("proxy")
+	reports, _ := s.StreamReports(c.Ctx, c.Param("tenant"), &fsmpb.Proxy{Id: id})
 	if r := reports[id].refusal; r.ProxyRefusal != nil {
-		return refuse(wire.CodeProxyNotFound, "proxy %q has never connected: %s", id, r)
+		return problem.New(wire.CodeProxyNotFound, "proxy %q has never connected: %s", id, r)
 	}
 	return err
 }
 
 // proxyOf returns the row of the proxy that a path names.
-func proxyOf(c *call, st *fsm.State) (*fsmpb.Proxy, error) {
-	t, err := tenantOf(c, st)
+func proxyOf(c *rest.Call, st *fsm.State) (*fsmpb.Proxy, error) {
+	t, err := rest.TenantOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	row, ok := st.Proxy(t.GetName(), c.param("proxy"))
-	if !ok || !c.has(row.GetFleet()) {
-		return nil, refuse(wire.CodeProxyNotFound, "tenant %q has no proxy %q", t.GetName(), c.param("proxy"))
+	row, ok := st.Proxy(t.GetName(), c.Param("proxy"))
+	if !ok || !c.HasRole(row.GetFleet()) {
+		return nil, problem.New(wire.CodeProxyNotFound, "tenant %q has no proxy %q", t.GetName(), c.Param("proxy"))
 	}
 	return row, nil
 }
 
-func (s *Server) deleteProxy(c *call) (*answer, error) {
-	if !c.has("") { // then the proxy's fleet decides
-		st, err := s.confirmed(c.ctx)
+func (s *Service) deleteProxy(c *rest.Call) (*rest.Response, error) {
+	if !c.HasRole("") { // then the proxy's fleet decides
+		st, err := s.node.ConfirmedState(c.Ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -135,30 +138,31 @@ func (s *Server) deleteProxy(c *call) (*answer, error) {
 			return nil, err
 		}
 	}
-	return s.delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteProxy{
-		DeleteProxy: &fsmpb.DeleteProxy{Tenant: c.param("tenant"), Id: c.param("proxy")},
+	return s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteProxy{
+		DeleteProxy: &fsmpb.DeleteProxy{Tenant: c.Param("tenant"), Id: c.Param("proxy")},
 	}})
 }
 
-// proxyReport is what the nodes say about a proxy.
-type proxyReport struct {
+// Report is what the nodes report about a proxy.
+type Report struct {
 	streams []*fsmpb.StreamReport
 	refusal proxyRefusal // the last one
 }
 
-// reports asks all nodes about proxies. The streams of a node that does not answer have no details.
-func (s *Server) reports(ctx context.Context, tenant string, rows ...*fsmpb.Proxy) (map[string]proxyReport, map[string]error) {
+// StreamReports asks all nodes about the streams of some proxies. It returns the reports by proxy
+// ID, and the errors of the nodes that did not respond.
+func (s *Service) StreamReports(ctx context.Context, tenant string, rows ...*fsmpb.Proxy) (map[string]Report, map[string]error) {
 	q := &fsmpb.StreamsQuery{Tenant: tenant}
 	for _, row := range rows {
 		q.Proxies = append(q.Proxies, row.GetId())
 	}
-	out := map[string]proxyReport{}
+	out := map[string]Report{}
 	if q.Proxies == nil {
 		return out, nil
 	}
-	answers, failed := s.gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Streams{Streams: q}})
+	answers, failed := s.node.Gather(ctx, &fsmpb.Query{Query: &fsmpb.Query_Streams{Streams: q}})
 	for node, err := range failed {
-		s.log.Debug("control plane node did not report its xDS streams", "node", node, "error", err)
+		s.node.Log.Debug("control plane node did not report its xDS streams", "node", node, "error", err)
 	}
 	for _, a := range answers {
 		for _, r := range a.GetStreams().GetStreams() {
@@ -183,17 +187,17 @@ func statusJSON(row *fsmpb.Proxy) string {
 	return wire.StatusDisconnected
 }
 
-// proxyJSON combines a proxy's row with the nodes' reports of its streams.
-func (s *Server) proxyJSON(
-	c *call, st *fsm.State, row *fsmpb.Proxy, told proxyReport, agents agentstatus.Reports, meantFleet func(string) string,
+// ProxyJSON combines a proxy's row with the nodes' reports of its streams.
+func (s *Service) ProxyJSON(
+	c *rest.Call, st *fsm.State, row *fsmpb.Proxy, told Report, agentReports agentstatus.Reports, meantFleet func(string) string,
 ) wire.Proxy {
-	certificate, live := agents.Certificate(row), liveStreams(row.GetStreams(), told.streams)
+	certificate, live := agentReports.Certificate(row), liveStreams(row.GetStreams(), told.streams)
 	out := wire.Proxy{
 		ID: row.GetId(), Tenant: row.GetTenant(), Fleet: row.GetFleet(),
-		Streams: []wire.Stream{}, DuplicateID: severalEnvoys(live), Status: statusJSON(row),
-		Build: row.GetBuild(), Labels: labelsJSON(row.GetLabels()), Types: map[string]wire.TypeStatus{},
-		FirstSeen: instantJSON(row.GetFirstSeen()), ChangedAt: instantJSON(row.GetChangedAt()),
-		CertificateExpiry: instantJSON(certificate.GetNotAfter()), Agent: c.agentJSON(st, agentFor(st, row), agents),
+		Streams: []wire.Stream{}, DuplicateID: HasDuplicateID(live), Status: statusJSON(row),
+		Build: row.GetBuild(), Labels: rest.LabelsJSON(row.GetLabels()), Types: map[string]wire.TypeStatus{},
+		FirstSeen: rest.Time(row.GetFirstSeen()), ChangedAt: rest.Time(row.GetChangedAt()),
+		CertificateExpiry: rest.Time(certificate.GetNotAfter()), Agent: agents.AgentJSON(c, st, agents.ForProxy(st, row), agentReports),
 	}
 	if l := row.GetLocality(); l.GetRegion()+l.GetZone()+l.GetSubZone() != "" {
 		out.Locality = &wire.Locality{Region: l.GetRegion(), Zone: l.GetZone(), SubZone: l.GetSubZone()}
@@ -208,7 +212,7 @@ func (s *Server) proxyJSON(
 	}
 	for _, r := range row.GetRejections() {
 		out.Types[fsm.ShortType(r.GetTypeUrl())] = wire.TypeStatus{Rejected: &wire.Rejected{
-			Version: r.GetVersion(), Detail: r.GetDetail(), At: instantJSON(r.GetAt()),
+			Version: r.GetVersion(), Detail: r.GetDetail(), At: rest.Time(r.GetAt()),
 		}}
 	}
 	out.Due = dueOf(st, row)
@@ -217,7 +221,7 @@ func (s *Server) proxyJSON(
 		sync.add(r)
 	}
 	sync.fill(&out, known == len(live) && known > 0)
-	s.blameRejections(c.ctx, st, row, &out)
+	s.blameRejections(c.Ctx, st, row, &out)
 	out.Problem = troubleOf(st, row, &out, told, certificate, meantFleet)
 	return out
 }
@@ -256,7 +260,7 @@ func reportOf(reports []*fsmpb.StreamReport, s *fsmpb.Stream) *fsmpb.StreamRepor
 func streamJSON(s *fsmpb.Stream, r *fsmpb.StreamReport) wire.Stream {
 	out := wire.Stream{
 		Node: s.GetNode(), Peer: s.GetPeer(), Protocol: s.GetProtocol(),
-		Types: []string{}, Since: instantJSON(s.GetSince()), Certificate: s.GetCertificate(),
+		Types: []string{}, Since: rest.Time(s.GetSince()), Certificate: s.GetCertificate(),
 	}
 	for _, t := range r.GetTypes() {
 		out.Types = append(out.Types, fsm.ShortType(t.GetTypeUrl()))
@@ -264,9 +268,9 @@ func streamJSON(s *fsmpb.Stream, r *fsmpb.StreamReport) wire.Stream {
 	return out
 }
 
-// severalEnvoys reports whether several Envoys use the same id: their streams come from several hosts, or
+// HasDuplicateID reports whether several Envoys use the same id: their streams come from several hosts, or
 // more than one has all types. One Envoy may have several other streams.
-func severalEnvoys(streams []*fsmpb.Stream) bool {
+func HasDuplicateID(streams []*fsmpb.Stream) bool {
 	first, aggregated := "", 0
 	for _, s := range streams {
 		host, _, err := net.SplitHostPort(s.GetPeer())
@@ -338,18 +342,9 @@ func (s *syncing) fill(out *wire.Proxy, complete bool) {
 		status := wire.TypeStatus{Sent: t.GetSent(), Acked: t.GetAcked()}
 		if t.GetRejectedVersion() != "" {
 			status.Rejected = &wire.Rejected{
-				Version: t.GetRejectedVersion(), Detail: t.GetRejectedDetail(), At: instantJSON(t.GetRejectedAt()),
+				Version: t.GetRejectedVersion(), Detail: t.GetRejectedDetail(), At: rest.Time(t.GetRejectedAt()),
 			}
 		}
 		out.Types[fsm.ShortType(url)] = status
 	}
-}
-
-func hasConnectedProxy(st *fsm.State, f *fsmpb.Fleet) bool {
-	for p := range st.ProxiesOf(f.GetTenant(), f.GetName()) {
-		if len(p.GetStreams()) > 0 {
-			return true
-		}
-	}
-	return false
 }

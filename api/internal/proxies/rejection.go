@@ -1,67 +1,68 @@
-package api
+package proxies
 
 import (
 	"context"
 	"maps"
 	"slices"
 
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 // listRejections shows what connected proxies reject now, equal texts together.
-func listRejections(s *Server, c *call, st *fsm.State) (any, error) {
-	t, err := tenantOf(c, st)
+func (s *Service) listRejections(c *rest.Call, st *fsm.State) (any, error) {
+	t, err := rest.TenantOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	p, err := c.page("rejections")
+	p, err := c.Page("rejections")
 	if err != nil {
 		return nil, err
 	}
 	groups := map[string]*wire.RejectionGroup{}
 	for row := range st.Proxies(t.GetName(), "") {
-		if fleet := c.query.Get("fleet"); len(row.GetStreams()) == 0 || !c.has(row.GetFleet()) || fleet != "" && fleet != row.GetFleet() {
+		if fleet := c.Query.Get("fleet"); len(row.GetStreams()) == 0 || !c.HasRole(row.GetFleet()) || fleet != "" && fleet != row.GetFleet() {
 			continue
 		}
 		for _, r := range row.GetRejections() {
 			addRejection(groups, row, r)
 		}
 	}
-	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(groups)), func(key string) bool { return key <= p.after })
-	return paged(p, slices.Values(keys), func(key string) string { return key }, nil,
+	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(groups)), func(key string) bool { return key <= p.After })
+	return rest.Paginate(p, slices.Values(keys), func(key string) string { return key }, nil,
 		func(key string) *wire.RejectionGroup {
 			g := groups[key]
-			g.Detail = s.blame(c.ctx, st, target{t.GetName(), g.Fleet, g.Revision}, g.Type, g.Detail)
+			g.Detail = s.Blame(c.Ctx, st, Target{t.GetName(), g.Fleet, g.Revision}, g.Type, g.Detail)
 			return g
 		}), nil
 }
 
-// blame appends to a proxy's error message about a revision the documents that probably caused it.
+// Blame appends to a proxy's error message about a revision the documents that probably caused it.
 // shortType is the rejected type, or "" if it is unknown.
-func (s *Server) blame(ctx context.Context, st *fsm.State, of target, shortType, message string) string {
-	rev, _ := st.Revision(of.tenant, of.fleet, of.revision)
+func (s *Service) Blame(ctx context.Context, st *fsm.State, of Target, shortType, message string) string {
+	rev, _ := st.Revision(of.Tenant, of.Fleet, of.Revision)
 	url := ""
 	if shortType != "" {
 		url = fsm.TypeURL(shortType)
 	}
-	return s.translations.Blame(ctx, st, rev, url, message)
+	return s.deps.Translations.Blame(ctx, st, rev, url, message)
 }
 
 // blameRejections applies blame to the rejections of a proxy.
-func (s *Server) blameRejections(ctx context.Context, st *fsm.State, row *fsmpb.Proxy, p *wire.Proxy) {
+func (s *Service) blameRejections(ctx context.Context, st *fsm.State, row *fsmpb.Proxy, p *wire.Proxy) {
 	for name, status := range p.Types {
 		if status.Rejected == nil {
 			continue
 		}
-		of := target{row.GetTenant(), row.GetFleet(), p.Due}
+		of := Target{row.GetTenant(), row.GetFleet(), p.Due}
 		for _, r := range row.GetRejections() {
 			if fsm.ShortType(r.GetTypeUrl()) == name {
-				of.revision = r.GetRevision()
+				of.Revision = r.GetRevision()
 			}
 		}
-		status.Rejected.Detail = s.blame(ctx, st, of, name, status.Rejected.Detail)
+		status.Rejected.Detail = s.Blame(ctx, st, of, name, status.Rejected.Detail)
 	}
 }
 
@@ -71,12 +72,12 @@ func addRejection(groups map[string]*wire.RejectionGroup, row *fsmpb.Proxy, r *f
 	if g == nil {
 		g = &wire.RejectionGroup{
 			Fleet: row.GetFleet(), Type: fsm.ShortType(r.GetTypeUrl()), Detail: r.GetDetail(),
-			Revision: r.GetRevision(), Proxy: row.GetId(), Since: instantJSON(r.GetAt()),
+			Revision: r.GetRevision(), Proxy: row.GetId(), Since: rest.Time(r.GetAt()),
 		}
 		groups[key] = g
 	}
 	g.Proxies++
-	if at := instantJSON(r.GetAt()); at.Before(g.Since) {
+	if at := rest.Time(r.GetAt()); at.Before(g.Since) {
 		g.Since, g.Revision, g.Proxy = at, r.GetRevision(), row.GetId()
 	}
 }

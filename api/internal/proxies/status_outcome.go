@@ -1,4 +1,4 @@
-package api
+package proxies
 
 import (
 	"context"
@@ -24,9 +24,9 @@ const (
 func (w *watch) awaitState(ctx context.Context, limit time.Duration, done func(*fsm.State) bool) *fsm.State {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	st := w.s.deps.Cluster.State()
+	st := w.s.node.State()
 	for !done(st) && ctx.Err() == nil {
-		next, err := w.s.deps.Cluster.WaitApplied(ctx, st.Index()+1)
+		next, err := w.s.node.Cluster.WaitApplied(ctx, st.Index()+1)
 		if err != nil {
 			break
 		}
@@ -42,15 +42,15 @@ func (w *watch) catchUp(ctx context.Context, live map[string]*fsmpb.ProxySync) *
 	for _, p := range live {
 		reported = max(reported, p.GetRevision())
 	}
-	st := w.s.deps.Cluster.State()
-	f, _ := st.Fleet(w.tenant, w.fleet)
+	st := w.s.node.State()
+	f, _ := st.Fleet(w.Tenant, w.Fleet)
 	if reported <= f.GetRevision() {
 		return st
 	}
 	// Waiting for that revision would not do, because a restore may have removed it.
 	ctx, cancel := context.WithTimeout(ctx, stateLag)
 	defer cancel()
-	if fresh, err := w.s.confirmed(ctx); err == nil {
+	if fresh, err := w.s.node.ConfirmedState(ctx); err == nil {
 		return fresh
 	}
 	markPending(live, "this node to catch up with the cluster", func(has uint64) bool { return has > f.GetRevision() })
@@ -68,7 +68,7 @@ func markPending(live map[string]*fsmpb.ProxySync, waitingFor string, matches fu
 
 // failedRollout returns the rollout of the watched revision if that has failed, and otherwise nil.
 func (w *watch) failedRollout(st *fsm.State) *fsmpb.Rollout {
-	if r, _ := st.Rollout(w.tenant, w.fleet, w.revision); w.revision > 0 && r.GetState() == fsmpb.Rollout_DEGRADED {
+	if r, _ := st.Rollout(w.Tenant, w.Fleet, w.Revision); w.Revision > 0 && r.GetState() == fsmpb.Rollout_DEGRADED {
 		return r
 	}
 	return nil
@@ -77,7 +77,7 @@ func (w *watch) failedRollout(st *fsm.State) *fsmpb.Rollout {
 // discountUndone corrects the proxies that are synced only because they have a later revision, although
 // that lacks the watched change.
 func (w *watch) discountUndone(st *fsm.State, live map[string]*fsmpb.ProxySync, o outcomes.Outcome) {
-	isRestored := w.revision > 0 && o.Kind == outcomes.Pending && o.Carrier > w.revision
+	isRestored := w.Revision > 0 && o.Kind == outcomes.Pending && o.Carrier > w.Revision
 	switch failed := w.failedRollout(st); {
 	case failed != nil:
 		withdraw(live, failed.GetProxy(), failed.GetReason())
@@ -132,7 +132,7 @@ func (w *watch) setOutcome(ctx context.Context, st *fsm.State, status *wire.Flee
 		out.Reason = fmt.Sprintf("revert of revision %d by %s", by.GetRevertOf(), by.GetBy())
 	}
 	if out.Proxy != "" {
-		out.Reason = w.s.blame(ctx, st, target{w.tenant, w.fleet, by.GetRevision() - 1}, "", out.Reason)
+		out.Reason = w.s.Blame(ctx, st, Target{w.Tenant, w.Fleet, by.GetRevision() - 1}, "", out.Reason)
 	}
 	status.Undone = out
 }
@@ -142,7 +142,7 @@ func (w *watch) cannotConverge(status *wire.FleetStatus) bool {
 	if status.Undone == nil {
 		return false
 	}
-	return !status.Undone.Delivered || w.failedRollout(w.s.deps.Cluster.State()) != nil
+	return !status.Undone.Delivered || w.failedRollout(w.s.node.State()) != nil
 }
 
 // endsWithRejection reports whether a status has a rejection that cannot be that of another, independent change.
@@ -150,20 +150,20 @@ func (w *watch) endsWithRejection(status *wire.FleetStatus) bool {
 	if status.Proxies.Rejected == 0 {
 		return false
 	}
-	return status.Outcome != wire.OutcomePending || !outcomes.MaySurviveRejection(w.s.deps.Cluster.State(), w.tenant, w.fleet, w.revision)
+	return status.Outcome != wire.OutcomePending || !outcomes.MaySurviveRejection(w.s.node.State(), w.Tenant, w.Fleet, w.Revision)
 }
 
 // awaitRollback updates the outcome of a wait that ends with a rejection. The nodes see a NACK shortly
 // before the rollback is committed.
 func (w *watch) awaitRollback(ctx context.Context, status *wire.FleetStatus) {
 	isUndecided := status.Proxies.Rejected > 0 && status.Outcome == wire.OutcomePending
-	if w.revision == 0 || !isUndecided {
+	if w.Revision == 0 || !isUndecided {
 		return
 	}
 	st := w.awaitState(ctx, min(stateLag, time.Until(w.until)), func(st *fsm.State) bool {
-		r, _ := st.Rollout(w.tenant, w.fleet, 0)
+		r, _ := st.Rollout(w.Tenant, w.Fleet, 0)
 		mayRollBack := r.GetFrom() > 0 && r.GetState() == fsmpb.Rollout_PROGRESSING
-		return !mayRollBack || outcomes.Of(st, w.tenant, w.fleet, w.revision).Kind != outcomes.Pending
+		return !mayRollBack || outcomes.Of(st, w.Tenant, w.Fleet, w.Revision).Kind != outcomes.Pending
 	})
-	w.setOutcome(ctx, st, status, outcomes.Of(st, w.tenant, w.fleet, w.revision))
+	w.setOutcome(ctx, st, status, outcomes.Of(st, w.Tenant, w.Fleet, w.Revision))
 }

@@ -1,4 +1,4 @@
-package api
+package proxies
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -22,18 +23,15 @@ type proxyRefusal struct {
 }
 
 func (r proxyRefusal) String() string {
-	return fmt.Sprintf("refused since %s by node %s: %s", when(r.Since), r.node, r.Reason)
+	return fmt.Sprintf("refused since %s by node %s: %s", rest.FormatTime(r.Since), r.node, r.Reason)
 }
-
-// when writes a time, in nanoseconds since the Unix epoch, as texts have it.
-func when(nanos int64) string { return time.Unix(0, nanos).UTC().Format("2006-01-02 15:04 UTC") }
 
 const checkAgent = "check the agent on the machine: sudo ecp-agent status"
 
 // troubleOf says what is wrong with a proxy, and what to do next: the cause that has to go first. It returns nil if
 // nothing is wrong.
 func troubleOf(
-	st *fsm.State, row *fsmpb.Proxy, p *wire.Proxy, told proxyReport, certificate *fsmpb.Certificate, meant func(fleet string) string,
+	st *fsm.State, row *fsmpb.Proxy, p *wire.Proxy, told Report, certificate *fsmpb.Certificate, meant func(fleet string) string,
 ) *wire.ProxyProblem {
 	id := wire.ShellWord(row.GetId())
 	ecpctl := func(command string) string {
@@ -57,7 +55,7 @@ func troubleOf(
 		return problem(checkAgent, "its agent reports that Envoy does not respond")
 	}
 	if len(row.GetStreams()) == 0 {
-		since := when(row.GetChangedAt())
+		since := rest.FormatTime(row.GetChangedAt())
 		switch {
 		case p.Agent == nil && row.GetEnrolment() != "":
 			return problem("to enrol the machine again, create a token for `ecp-agent join`: "+ecpctl("join-tokens create NAME --fleet "+row.GetFleet()),
@@ -67,7 +65,7 @@ func troubleOf(
 		case refusal.ProxyRefusal != nil && refusal.At >= row.GetChangedAt():
 			return problem(certify, "%s", refusal)
 		case expired:
-			return problem(certify, "not connected since %s: its certificate expired at %s", since, when(certificate.NotAfter))
+			return problem(certify, "not connected since %s: its certificate expired at %s", since, rest.FormatTime(certificate.NotAfter))
 		case p.Agent != nil:
 			return problem(checkAgent, "not connected since %s; its agent is %s", since, p.Agent.State)
 		case row.GetDismissed():
@@ -101,19 +99,20 @@ func troubleOf(
 	case rollout.GetState() == fsmpb.Rollout_PAUSED && (p.Due != rollout.GetTo() || p.Sync != wire.SyncSynced):
 		return problem(ecpctl("rollout status --fleet "+row.GetFleet()), "the rollout of revision %d has paused: %s", rollout.GetTo(), rollout.GetReason())
 	case p.Agent != nil && fsm.ExpiresSoon(certificate, now):
-		return problem(checkAgent, "its agent has not renewed the certificate, which expires at %s", when(certificate.NotAfter))
+		return problem(checkAgent, "its agent has not renewed the certificate, which expires at %s", rest.FormatTime(certificate.NotAfter))
 	case fsm.ExpiresSoon(certificate, now):
-		return problem("unless a new certificate is already installed for the next connection, "+certify, "it has connected with a certificate that expires at %s", when(certificate.NotAfter))
+		return problem("unless a new certificate is already installed for the next connection, "+certify, "it has connected with a certificate that expires at %s", rest.FormatTime(certificate.NotAfter))
 	}
 	return nil
 }
 
-// meantFleet returns which fleet was probably meant by a name. Who sees only some fleets is told of no other.
-func (c *call) meantFleet(st *fsm.State) func(string) string {
+// FleetSuggester returns a function that suggests the fleet whose name is closest to a misspelt
+// one. It suggests none to a caller who sees only some fleets.
+func FleetSuggester(c *rest.Call, st *fsm.State) func(string) string {
 	known := map[string]string{}
 	return func(name string) string {
-		if _, ok := known[name]; !ok && c.has("") {
-			known[name] = lint.ClosestName(name, mapped(st.Fleets(c.param("tenant"), ""), (*fsmpb.Fleet).GetName))
+		if _, ok := known[name]; !ok && c.HasRole("") {
+			known[name] = lint.ClosestName(name, rest.MapSeq(st.Fleets(c.Param("tenant"), ""), (*fsmpb.Fleet).GetName))
 		}
 		return known[name]
 	}

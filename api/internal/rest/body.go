@@ -1,19 +1,36 @@
-package api
+package rest
 
 import (
+	"errors"
+	"regexp"
+
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/problem"
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
-// body returns the request body as JSON, or nil if there is none.
-func (c *call) body() ([]byte, error) { return c.payload.Read(c.ctx, c.chargeBody) }
+// Body returns the request body as JSON, or nil if there is none.
+func (c *Call) Body() ([]byte, error) { return c.Payload.Read(c.Ctx, c.chargeBody) }
 
-// locate adds line numbers to errors in a YAML body.
-func (c *call) locate(errs []wire.FieldError) []wire.FieldError { return c.payload.Locate(c.ctx, errs) }
+// AddLineNumbers adds line numbers to errors in a YAML body.
+func (c *Call) AddLineNumbers(errs []wire.FieldError) []wire.FieldError {
+	return c.Payload.Locate(c.Ctx, errs)
+}
 
-// decoder converts a decoded body into a command. Its methods, which are defined next to their
-// handlers, check the values and record every error.
-type decoder struct{ *decode.Decoder }
+// DecodeBody decodes a whole request body into a type of package wire.
+func DecodeBody(raw []byte, to any) *decode.Decoder { return decode.Into("", raw, to) }
 
-// decodeBody decodes a whole request body into a type of package wire.
-func decodeBody(raw []byte, to any) decoder { return decoder{decode.Into("", raw, to)} }
+// brokenAt is where a body is broken, as the refusal says it.
+var brokenAt = regexp.MustCompile(`^(yaml: )?(line \d+)`)
+
+// RedactSyntaxError removes the cause from a YAML syntax error, because it may quote the body.
+func RedactSyntaxError(err error) error {
+	p, ok := errors.AsType[*wire.Problem](err)
+	if !ok || p.Code != wire.CodeMalformedYAML {
+		return err
+	}
+	if at := brokenAt.FindStringSubmatch(p.Detail); at != nil {
+		return problem.New(p.Code, "%s: the request body cannot be parsed", at[2])
+	}
+	return problem.New(p.Code, "the request body cannot be parsed")
+}

@@ -1,4 +1,4 @@
-package api
+package rest
 
 import (
 	"context"
@@ -8,19 +8,19 @@ import (
 	"github.com/org/envoy-control-plane/internal/peerwait"
 )
 
-// maxQueued is how long a look with maxPeerWait waits for the previous one, which a hung node may hold up.
+// maxQueued is how long a look with MaxPeerWait waits for the previous one, which a hung node may hold up.
 const maxQueued = 100 * time.Millisecond
 
-// coalescer answers equal requests together. One look answers all requests that
-// came before it began; those that come while it lasts wait for the next one. So no
-// request gets an answer that is older than itself.
-type coalescer[K comparable, V any] struct {
+// Coalescer shares one query among concurrent identical requests. A query serves all requests that
+// arrived before it started; those that arrive while it runs wait for the next one. So no request
+// gets a result that is older than itself.
+type Coalescer[K comparable, V any] struct {
 	mu sync.Mutex
 	// running and next are, by key, the look that is under way and the one behind it.
 	running, next map[lookKey[K]]*look[V]
 }
 
-// lookKey separates the requests with maxPeerWait from those that give the nodes more time.
+// lookKey separates the requests with MaxPeerWait from those that give the nodes more time.
 type lookKey[K comparable] struct {
 	question K
 	limited  bool
@@ -33,13 +33,14 @@ type look[V any] struct {
 	budget *peerwait.Budget // of the first request
 }
 
-func newCoalescer[K comparable, V any]() *coalescer[K, V] {
-	return &coalescer[K, V]{running: map[lookKey[K]]*look[V]{}, next: map[lookKey[K]]*look[V]{}}
+// NewCoalescer returns a Coalescer that has no running query.
+func NewCoalescer[K comparable, V any]() *Coalescer[K, V] {
+	return &Coalescer[K, V]{running: map[lookKey[K]]*look[V]{}, next: map[lookKey[K]]*look[V]{}}
 }
 
-// do returns what a look that began after the call has seen. The look is not
-// ended by ctx, which may be that of one request of several.
-func (c *coalescer[K, V]) do(ctx context.Context, question K, ask func(context.Context) V) (out V, err error) {
+// Do returns the result of a call of ask that started after this call. ctx does not cancel ask,
+// because other requests may share it.
+func (c *Coalescer[K, V]) Do(ctx context.Context, question K, ask func(context.Context) V) (out V, err error) {
 	budget := peerwait.From(ctx)
 	key := lookKey[K]{question, budget != nil}
 	c.mu.Lock()
@@ -59,7 +60,7 @@ func (c *coalescer[K, V]) do(ctx context.Context, question K, ask func(context.C
 	}
 }
 
-func (c *coalescer[K, V]) run(ctx context.Context, key lookKey[K], l, before *look[V], ask func(context.Context) V) {
+func (c *Coalescer[K, V]) run(ctx context.Context, key lookKey[K], l, before *look[V], ask func(context.Context) V) {
 	if before != nil {
 		var overdue <-chan time.Time
 		if key.limited {

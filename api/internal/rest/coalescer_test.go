@@ -1,4 +1,4 @@
-package api
+package rest
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 func TestCoalescerLooksOnceForAllThatWait(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newCoalescer[string, int]()
+		s := NewCoalescer[string, int]()
 		var truth, looks atomic.Int64
 		look := func(context.Context) int {
 			looks.Add(1)
@@ -25,7 +25,7 @@ func TestCoalescerLooksOnceForAllThatWait(t *testing.T) {
 		ask := func(key string) {
 			asked := truth.Load()
 			wg.Go(func() {
-				got, err := s.do(t.Context(), key, look)
+				got, err := s.Do(t.Context(), key, look)
 				if err != nil || int64(got) < asked {
 					t.Errorf("%s: told %d (%v), asked when it was %d", key, got, err, asked)
 				}
@@ -51,7 +51,7 @@ func TestCoalescerLooksOnceForAllThatWait(t *testing.T) {
 func TestCoalescerOutlivesWhoAskedFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newCoalescer[string, bool]()
+		s := NewCoalescer[string, bool]()
 		look := func(ctx context.Context) bool {
 			time.Sleep(time.Second)
 			return ctx.Err() == nil
@@ -59,7 +59,7 @@ func TestCoalescerOutlivesWhoAskedFirst(t *testing.T) {
 		var wg sync.WaitGroup
 		ask := func(ctx context.Context, want error) {
 			wg.Go(func() {
-				if ok, err := s.do(ctx, "a", look); ok != (want == nil) || !errors.Is(err, want) {
+				if ok, err := s.Do(ctx, "a", look); ok != (want == nil) || !errors.Is(err, want) {
 					t.Errorf("%v, %v, want %v", ok, err, want)
 				}
 			})

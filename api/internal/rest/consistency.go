@@ -1,4 +1,4 @@
-package api
+package rest
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/problem"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 )
@@ -13,81 +14,81 @@ import (
 // maxIndexWait limits the wait for min_index. An index that takes longer is probably wrong.
 const maxIndexWait = 10 * time.Second
 
-// reader builds the response body for a read from one state.
-type reader func(s *Server, c *call, st *fsm.State) (any, error)
+// Reader builds the response body for a read from one state.
+type Reader func(c *Call, st *fsm.State) (any, error)
 
-// read turns a reader into a handler, and gives it a state with the requested consistency. Before
+// Read turns a reader into a handler, and gives it a state with the requested consistency. Before
 // responding with 404 or 409, the handler gets a read index from the leader and tries again,
 // because this node may lag behind the one that accepted a write.
-func read(answerFrom reader) handler {
-	return func(s *Server, c *call) (*answer, error) {
-		st, confirmed, err := s.stateFor(c)
+func (n *Node) Read(reader Reader) Handler {
+	return func(c *Call) (*Response, error) {
+		st, confirmed, err := n.StateFor(c)
 		if err != nil {
 			return nil, err
 		}
-		c.reflect(st)
-		body, err := answerFrom(s, c, st)
+		c.RecordState(st)
+		body, err := reader(c, st)
 		if err == nil || confirmed || !dependsOnState(err) {
-			return answerOf(body), err
+			return NewResponse(body), err
 		}
-		fresh, cannot := s.confirmed(c.ctx)
+		fresh, cannot := n.ConfirmedState(c.Ctx)
 		if cannot != nil {
 			return nil, cannot
 		}
 		if fresh.Index() == st.Index() {
 			return nil, err
 		}
-		c.reflect(fresh)
-		body, err = answerFrom(s, c, fresh)
-		return answerOf(body), err
+		c.RecordState(fresh)
+		body, err = reader(c, fresh)
+		return NewResponse(body), err
 	}
 }
 
-// answerOf wraps a body in a response. Pages of lists are already encoded as JSON.
-func answerOf(body any) *answer {
+// NewResponse wraps a body in a Response. Pages of lists are already encoded as JSON.
+func NewResponse(body any) *Response {
 	if page, ok := body.(json.RawMessage); ok {
-		return &answer{raw: page}
+		return &Response{Raw: page}
 	}
-	return &answer{body: body}
+	return &Response{Body: body}
 }
 
-// stateFor returns a state with the requested consistency, and reports whether a quorum has
+// StateFor returns a state with the requested consistency, and reports whether a quorum has
 // confirmed that it is at least as recent as the request.
-func (s *Server) stateFor(c *call) (*fsm.State, bool, error) {
-	if reason := s.deps.Cluster.Removed(); reason != "" {
-		return nil, false, refuse(wire.CodeUnavailable, "%s; try another node", reason) // a removed node no longer receives updates
+func (n *Node) StateFor(c *Call) (*fsm.State, bool, error) {
+	if reason := n.Cluster.Removed(); reason != "" {
+		return nil, false, problem.New(wire.CodeUnavailable, "%s; try another node", reason) // a removed node no longer receives updates
 	}
-	if err := s.sameEpoch(c); err != nil {
+	if err := n.sameEpoch(c); err != nil {
 		return nil, false, err
 	}
-	switch c.query.Get("consistency") {
+	switch c.Query.Get("consistency") {
 	case "strong":
-		st, err := s.confirmed(c.ctx)
+		st, err := n.ConfirmedState(c.Ctx)
 		return st, true, err
 	case "", "local":
 	default:
-		return nil, false, refuseParameter("consistency", "must be \"local\" or \"strong\"")
+		return nil, false, problem.InvalidParameter("consistency", "must be \"local\" or \"strong\"")
 	}
-	index, err := c.number("min_index")
+	index, err := c.QueryUint("min_index")
 	if err != nil {
 		return nil, false, err
 	}
-	st, err := s.reached(c.ctx, index)
+	st, err := n.WaitForIndex(c.Ctx, index)
 	return st, false, err
 }
 
-// reached waits until this node has applied a log index, and returns the state.
-func (s *Server) reached(ctx context.Context, index uint64) (*fsm.State, error) {
-	st := s.deps.Cluster.State()
+// WaitForIndex waits until this node has applied a log index, and returns the state.
+func (n *Node) WaitForIndex(ctx context.Context, index uint64) (*fsm.State, error) {
+	st := n.State()
 	if st.Index() >= index {
 		return st, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxIndexWait)
 	defer cancel()
-	st, err := s.deps.Cluster.WaitApplied(ctx, index)
+	st, err := n.Cluster.WaitApplied(ctx, index)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return nil, refuse(wire.CodeTimeout, "timed out waiting for Raft log index %d; this node is at index %d",
-			index, s.deps.Cluster.State().Index())
+		return nil, problem.New(wire.CodeTimeout, "timed out waiting for Raft log index %d; this node is at index %d",
+			index, n.State().Index())
 	}
 	return st, err
 }
@@ -95,28 +96,34 @@ func (s *Server) reached(ctx context.Context, index uint64) (*fsm.State, error) 
 // sameEpoch rejects a read for an epoch other than the current one, because a restore or a recovery
 // may have undone changes that the client has seen. It first makes sure that this node is not
 // lagging behind a restore. Writes are not checked; they use expect_revision instead.
-func (s *Server) sameEpoch(c *call) error {
-	want := c.r.Header.Get(wire.HeaderEpoch)
-	if want == "" || want == s.deps.Cluster.State().Identity().GetEpoch() {
+func (n *Node) sameEpoch(c *Call) error {
+	want := c.Request.Header.Get(wire.HeaderEpoch)
+	if want == "" || want == n.State().Identity().GetEpoch() {
 		return nil
 	}
-	st, err := s.confirmed(c.ctx)
+	st, err := n.ConfirmedState(c.Ctx)
 	if err != nil {
 		return err
 	}
-	c.reflect(st)
-	if c.epoch == want {
+	c.RecordState(st)
+	if c.Epoch == want {
 		return nil
 	}
-	return refuse(wire.CodeEpochChanged, "the request is for epoch %q, but a restore or recovery started epoch %q: "+
-		"indexes are not comparable across epochs; retry without the old epoch and index", want, c.epoch)
+	return problem.New(wire.CodeEpochChanged, "the request is for epoch %q, but a restore or recovery started epoch %q: "+
+		"indexes are not comparable across epochs; retry without the old epoch and index", want, c.Epoch)
 }
 
-// confirmed returns a state that includes every write acknowledged before the call.
-func (s *Server) confirmed(ctx context.Context) (*fsm.State, error) {
-	index, err := s.deps.Cluster.ReadIndex(ctx)
+// ConfirmedState returns a state that includes every write acknowledged before the call.
+func (n *Node) ConfirmedState(ctx context.Context) (*fsm.State, error) {
+	index, err := n.Cluster.ReadIndex(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return s.deps.Cluster.WaitApplied(ctx, index)
+	return n.Cluster.WaitApplied(ctx, index)
+}
+
+// dependsOnState reports whether an error may be wrong because this node lags.
+func dependsOnState(err error) bool {
+	status := problem.From(err).Status
+	return status == 404 || status == 409
 }

@@ -1,45 +1,36 @@
-package api
+package rest
 
 import (
 	"fmt"
-	"maps"
 	"regexp"
-	"slices"
-	"strconv"
-	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/gateway/document"
 )
 
-// maxNameBytes is the length of a resource, service, secret or proxy name. A longer name gets
+// MaxNameBytes is the length of a resource, service, secret or proxy name. A longer name gets
 // invalid_name.
-const maxNameBytes = 1024
+const MaxNameBytes = 1024
 
 // ownName is the pattern for tenant and fleet names (up to 63 characters). Any other name gets
 // invalid_name.
 var ownName = regexp.MustCompile(`^[a-z0-9]([-a-z0-9._]{0,61}[a-z0-9])?$`)
 
-// checkOwnName returns what is wrong with the name of a tenant or fleet, "" when it is
-// valid.
-func checkOwnName(name string) string {
+// CheckStrictName returns why a text is not a valid name for a tenant or fleet, or "" if it is.
+func CheckStrictName(name string) string {
 	if ownName.MatchString(name) {
 		return ""
 	}
 	return fmt.Sprintf("%q must consist of 1 to 63 lowercase letters, digits, '-', '.' or '_', and must start and end with a letter or digit", name)
 }
 
-// checkFreeName returns what is wrong with the name of a resource, service or proxy, ""
-// when it is valid.
-func checkFreeName(name string) string {
+// CheckName returns why a text is not a valid name for a resource, service or proxy, or "" if it
+// is.
+func CheckName(name string) string {
 	switch {
 	case name == "":
 		return "a name is required"
-	case len(name) > maxNameBytes:
-		return fmt.Sprintf("the name must be at most %d bytes long, not %d", maxNameBytes, len(name))
+	case len(name) > MaxNameBytes:
+		return fmt.Sprintf("the name must be at most %d bytes long, not %d", MaxNameBytes, len(name))
 	case !utf8.ValidString(name):
 		return "the name must be valid UTF-8"
 	}
@@ -51,37 +42,15 @@ func checkFreeName(name string) string {
 	return ""
 }
 
-// plausibleType reports whether a type is a short one, or may be a type URL.
-func plausibleType(name string) bool {
-	return strings.Contains(name, ".") || fsm.TypeURL(name) != fsm.TypePrefix+name
-}
+// TokenNamePattern matches the names of API tokens and join tokens. A token contains its name.
+var TokenNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([-A-Za-z0-9._]{0,61}[A-Za-z0-9])?$`)
 
-// checkNames checks all parameters of the path.
-func (c *call) checkNames() error {
-	var errs []wire.FieldError
-	for _, name := range slices.Sorted(maps.Keys(c.params)) {
-		value, detail := c.params[name], ""
-		switch name {
-		case "tenant", "fleet":
-			detail = checkOwnName(value)
-		case "id":
-			detail = document.CheckID(value)
-		case "revision":
-			if n, err := strconv.ParseUint(value, 10, 64); err != nil || n == 0 {
-				detail = fmt.Sprintf("%q is not a revision number", value)
-			}
-		default:
-			detail = checkFreeName(value)
-		}
-		if detail != "" {
-			errs = append(errs, wire.FieldError{Path: "path." + name, Detail: detail})
+// IsPrintableASCII reports whether a text consists only of spaces and printable ASCII characters.
+func IsPrintableASCII(s string) bool {
+	for i := range len(s) {
+		if s[i] < ' ' || s[i] > '~' {
+			return false
 		}
 	}
-	if errs == nil {
-		return nil
-	}
-	// Released versions of ecpctl match this text.
-	p := refuse(wire.CodeInvalidName, "the path contains an invalid name")
-	p.Errors = errs
-	return p
+	return true
 }

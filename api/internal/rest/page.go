@@ -1,76 +1,80 @@
-package api
+package rest
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 
+	"github.com/org/envoy-control-plane/api/internal/problem"
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
-// page is the part of a list that a request asks for.
-type page struct {
-	kind  string
-	limit int
-	// after is the key of the last item of the page before.
-	after string
-	call  *call
-	// missing are the nodes whose reports the items lack.
-	missing []wire.MissingNode
+// Page is the part of a list that a request asks for.
+type Page struct {
+	// Kind names the list, so that it can reject the cursor of another.
+	Kind  string
+	Limit int
+	// After is the key of the last item of the page before.
+	After string
+	Call  *Call
+	// Missing are the nodes whose reports the items lack.
+	Missing []wire.MissingNode
 }
 
-// page reads limit and cursor. A cursor contains the kind of list that it is from, and
+// Page reads limit and cursor. A cursor contains the kind of list that it is from, and
 // the last key.
-func (c *call) page(kind string) (page, error) {
-	p := page{kind: kind, limit: wire.DefaultLimit, call: c}
-	if c.query.Has("limit") {
-		n, err := c.number("limit")
+func (c *Call) Page(kind string) (Page, error) {
+	p := Page{Kind: kind, Limit: wire.DefaultLimit, Call: c}
+	if c.Query.Has("limit") {
+		n, err := c.QueryUint("limit")
 		if err != nil {
 			return p, err
 		}
 		if n == 0 || n > wire.MaxLimit {
-			return p, refuseParameter("limit", "must be between 1 and %d", wire.MaxLimit)
+			return p, problem.InvalidParameter("limit", "must be between 1 and %d", wire.MaxLimit)
 		}
-		p.limit = int(n)
+		p.Limit = int(n)
 	}
-	cursor := c.query.Get("cursor")
+	cursor := c.Query.Get("cursor")
 	if cursor == "" {
 		return p, nil
 	}
 	raw, err := base64.RawURLEncoding.DecodeString(cursor)
 	of, after, found := strings.Cut(string(raw), "\x00")
 	if err != nil || !found || of != kind {
-		return p, refuse(wire.CodeInvalidCursor, "the pagination cursor is not valid for this list (%s); use a cursor from a previous page of the same list", kind)
+		return p, problem.New(wire.CodeInvalidCursor, "the pagination cursor is not valid for this list (%s); use a cursor from a previous page of the same list", kind)
 	}
-	p.after = after
+	p.After = after
 	return p, nil
 }
 
-// next returns the cursor of the page after a key.
-func (p page) next(key string) string {
-	return base64.RawURLEncoding.EncodeToString([]byte(p.kind + "\x00" + key))
+// Cursor returns the cursor of the page after a key.
+func (p Page) Cursor(key string) string {
+	return base64.RawURLEncoding.EncodeToString([]byte(p.Kind + "\x00" + key))
 }
 
-// paged returns a page of items as JSON. keep selects rows; nil selects all.
-func paged[Row, Item any](
-	p page, rows iter.Seq[Row], key func(Row) string, keep func(Row) bool, item func(Row) Item,
+// Paginate returns a page of items as JSON. keep selects rows; nil selects all.
+func Paginate[Row, Item any](
+	p Page, rows iter.Seq[Row], key func(Row) string, keep func(Row) bool, item func(Row) Item,
 ) json.RawMessage {
-	taken, next := take(p, rows, key, keep)
-	list, _ := encode(p, taken, next, key, func(row Row) (Item, error) { return item(row), nil }) // item has no errors
+	taken, next := TakePage(p, rows, key, keep)
+	list, _ := EncodePage(p, taken, next, key, func(row Row) (Item, error) { return item(row), nil }) // item has no errors
 	return list
 }
 
-// marshalled is an item that package json has produced. Unlike a json.RawMessage, encode copies it
+// RawItem is an item that package json has produced. Unlike a json.RawMessage, EncodePage copies it
 // without parsing it again, which would take longer than producing it.
-type marshalled []byte
+type RawItem []byte
 
-// encode returns rows as a wire.List in JSON. The page ends early, with a cursor, when it would have more
+// EncodePage returns rows as a wire.List in JSON. The page ends early, with a cursor, when it would have more
 // than MaxPageBytes, or when nobody waits for it any more. next is the cursor after all rows.
-func encode[Row, Item any](
-	p page, rows []Row, next string, key func(Row) string, item func(Row) (Item, error),
+func EncodePage[Row, Item any](
+	p Page, rows []Row, next string, key func(Row) string, item func(Row) (Item, error),
 ) (json.RawMessage, error) {
 	var out bytes.Buffer
 	out.WriteString(`{"items":[`)
@@ -81,7 +85,7 @@ func encode[Row, Item any](
 			out.WriteByte(',')
 		}
 		j, err := item(row)
-		if text, ok := any(j).(marshalled); ok {
+		if text, ok := any(j).(RawItem); ok {
 			out.Write(text)
 			out.WriteByte('\n')
 		} else if err == nil {
@@ -90,44 +94,44 @@ func encode[Row, Item any](
 		if err != nil {
 			return nil, fmt.Errorf("encode a page: %w", err)
 		}
-		if i > 0 && (out.Len() > wire.MaxPageBytes || p.call.ctx.Err() != nil) {
+		if i > 0 && (out.Len() > wire.MaxPageBytes || p.Call.Ctx.Err() != nil) {
 			out.Truncate(end)
-			next = p.next(key(rows[i-1]))
+			next = p.Cursor(key(rows[i-1]))
 			break
 		}
 		if i+1 < len(rows) {
-			p.call.charge(out.Len() - end) // the next item is probably similar
+			p.Call.Charge(out.Len() - end) // the next item is probably similar
 		}
 	}
 	out.WriteByte(']')
 	if next != "" {
 		out.WriteString(`,"next":"` + next + `"`)
 	}
-	if len(p.missing) > 0 {
+	if len(p.Missing) > 0 {
 		out.WriteString(`,"missing":`)
-		_ = encoder.Encode(p.missing) // strings always encode
+		_ = encoder.Encode(p.Missing) // strings always encode
 	}
 	out.WriteString("}\n")
 	return out.Bytes(), nil
 }
 
-// take returns a page of rows and the cursor of the next one.
-func take[Row any](p page, rows iter.Seq[Row], key func(Row) string, keep func(Row) bool) ([]Row, string) {
+// TakePage returns a page of rows and the cursor of the next one.
+func TakePage[Row any](p Page, rows iter.Seq[Row], key func(Row) string, keep func(Row) bool) ([]Row, string) {
 	var taken []Row
 	for row := range rows {
 		if keep != nil && !keep(row) {
 			continue
 		}
-		if len(taken) == p.limit {
-			return taken, p.next(key(taken[len(taken)-1]))
+		if len(taken) == p.Limit {
+			return taken, p.Cursor(key(taken[len(taken)-1]))
 		}
 		taken = append(taken, row)
 	}
 	return taken, ""
 }
 
-// mapped yields part(row) for each row.
-func mapped[Row, Part any](rows iter.Seq[Row], part func(Row) Part) iter.Seq[Part] {
+// MapSeq yields part(row) for each row.
+func MapSeq[Row, Part any](rows iter.Seq[Row], part func(Row) Part) iter.Seq[Part] {
 	return func(yield func(Part) bool) {
 		for row := range rows {
 			if !yield(part(row)) {
@@ -135,4 +139,51 @@ func mapped[Row, Part any](rows iter.Seq[Row], part func(Row) Part) iter.Seq[Par
 			}
 		}
 	}
+}
+
+// MaxListed is the number of items, such as proxies or fleets, that a response lists by name. The
+// rest are only counted.
+const MaxListed = 100
+
+// SortedAfter returns the rows whose key comes after another, by their keys.
+func SortedAfter[Row any](after string, rows iter.Seq[Row], key func(Row) string) iter.Seq[Row] {
+	type keyed struct {
+		key string
+		row Row
+	}
+	var all []keyed
+	for row := range rows {
+		if k := key(row); k > after {
+			all = append(all, keyed{k, row})
+		}
+	}
+	slices.SortFunc(all, func(a, b keyed) int { return cmp.Compare(a.key, b.key) })
+	return func(yield func(Row) bool) {
+		for _, k := range all {
+			if !yield(k.row) {
+				return
+			}
+		}
+	}
+}
+
+// FirstMatches returns up to limit matching rows, and counts the other matches.
+func FirstMatches[T any](rows []T, limit int, matches func(T) bool) (first []T, more int) {
+	first = []T{}
+	for _, row := range rows {
+		switch {
+		case !matches(row):
+		case len(first) < limit:
+			first = append(first, row)
+		default:
+			more++
+		}
+	}
+	return first, more
+}
+
+// SortedSet sorts names in place, and returns them without duplicates.
+func SortedSet(names []string) []string {
+	slices.Sort(names)
+	return slices.Compact(names)
 }

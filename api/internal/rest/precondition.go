@@ -1,6 +1,7 @@
-package api
+package rest
 
 import (
+	"github.com/org/envoy-control-plane/api/internal/problem"
 	"github.com/org/envoy-control-plane/fsm"
 )
 
@@ -8,19 +9,19 @@ import (
 // the replicated state keeps that result for retries.
 const maxVersionBytes = 64
 
-// expectedVersion returns the parameter expect_version, or "" for an unconditional write. It refuses
+// ExpectedVersion returns the parameter expect_version, or "" for an unconditional write. It refuses
 // a precondition that Apply would not enforce at the cluster's feature level.
-func (s *Server) expectedVersion(c *call) (string, error) {
+func (n *Node) ExpectedVersion(c *Call) (string, error) {
 	const name = "expect_version"
-	if !c.query.Has(name) {
+	if !c.Query.Has(name) {
 		return "", nil
 	}
-	version := c.query.Get(name)
+	version := c.Query.Get(name)
 	if version == "" || len(version) > maxVersionBytes {
-		return "", refuseParameter(name, "must be the version from a GET, or %q, not %.100q", fsm.VersionNone, version)
+		return "", problem.InvalidParameter(name, "must be the version from a GET, or %q, not %.100q", fsm.VersionNone, version)
 	}
 	if version == fsm.VersionNone {
-		return version, s.requireLevel(c, fsm.LevelOutcomes)
+		return version, n.requireLevel(c, fsm.LevelOutcomes)
 	}
-	return version, s.requireLevel(c, fsm.LevelPreconditions)
+	return version, n.requireLevel(c, fsm.LevelPreconditions)
 }

@@ -1,4 +1,4 @@
-package api
+package rest
 
 import (
 	"cmp"
@@ -6,11 +6,11 @@ import (
 	"slices"
 )
 
-// smallest keeps the rows with the smallest keys. That is much cheaper than sorting all rows.
-type smallest[Row any] struct {
-	limit int // must be positive
+// Smallest keeps the rows with the smallest keys. That is much cheaper than sorting all rows.
+type Smallest[Row any] struct {
+	Limit int // must be positive
 	rows  []keyedRow[Row]
-	// full is set once rows have been dropped. The first limit rows are then sorted.
+	// full is set once rows have been dropped. The first Limit rows are then sorted.
 	full bool
 }
 
@@ -19,26 +19,27 @@ type keyedRow[Row any] struct {
 	row Row
 }
 
-func (s *smallest[Row]) add(key string, row Row) {
-	if s.full && key > s.rows[s.limit-1].key {
+// Add adds a row with its key.
+func (s *Smallest[Row]) Add(key string, row Row) {
+	if s.full && key > s.rows[s.Limit-1].key {
 		return
 	}
 	s.rows = append(s.rows, keyedRow[Row]{key, row})
-	if len(s.rows) == 2*s.limit {
+	if len(s.rows) == 2*s.Limit {
 		s.trim()
 	}
 }
 
-func (s *smallest[Row]) trim() {
+func (s *Smallest[Row]) trim() {
 	slices.SortFunc(s.rows, func(a, b keyedRow[Row]) int { return cmp.Compare(a.key, b.key) })
-	if len(s.rows) > s.limit {
-		s.rows = s.rows[:s.limit]
+	if len(s.rows) > s.Limit {
+		s.rows = s.rows[:s.Limit]
 		s.full = true
 	}
 }
 
-// sorted yields up to limit rows, by key.
-func (s *smallest[Row]) sorted() iter.Seq[Row] {
+// Sorted yields up to Limit rows, by key.
+func (s *Smallest[Row]) Sorted() iter.Seq[Row] {
 	s.trim()
-	return mapped(slices.Values(s.rows), func(k keyedRow[Row]) Row { return k.row })
+	return MapSeq(slices.Values(s.rows), func(k keyedRow[Row]) Row { return k.row })
 }

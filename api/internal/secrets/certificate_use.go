@@ -1,4 +1,4 @@
-package api
+package secrets
 
 import (
 	"bytes"
@@ -9,6 +9,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/api/internal/pipeline"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -17,21 +19,21 @@ import (
 	"github.com/org/envoy-control-plane/internal/revision"
 )
 
-// certificateFindings reports the certificates that cannot serve the purpose for which the documents
+// CertificateFindings reports the certificates that cannot serve the purpose for which the documents
 // of a change use them. st is the state after the change.
-func (s *Server) certificateFindings(st *fsm.State, ch *changeRequest) (warnings, notices []wire.FieldError) {
+func (s *Service) CertificateFindings(st *fsm.State, ch *pipeline.ChangeRequest) (warnings, notices []wire.FieldError) {
 	// A secret that the client writes in another request may still have its old content.
 	unknown := map[string]bool{}
-	for _, name := range ch.request.With.Secrets {
+	for _, name := range ch.Request.With.Secrets {
 		unknown[name] = true
 	}
-	for _, put := range ch.request.Secrets {
+	for _, put := range ch.Request.Secrets {
 		delete(unknown, put.GetName())
 	}
-	return ch.plan.CheckCertificates(func(use gateway.CertificateUse) (warning, notice string) {
+	return ch.Plan.CheckCertificates(func(use gateway.CertificateUse) (warning, notice string) {
 		var names []string
 		for _, name := range use.Secrets {
-			x, _ := st.Secret(ch.request.Tenant, name)
+			x, _ := st.Secret(ch.Request.Tenant, name)
 			chain := x.GetInfo().GetCertificates()
 			if unknown[name] || len(chain) == 0 {
 				return "", ""
@@ -39,7 +41,7 @@ func (s *Server) certificateFindings(st *fsm.State, ch *changeRequest) (warnings
 			if use.Hostname == "" {
 				return s.checkClientUsage(x), ""
 			}
-			ordered, _ := st.Certificate(ch.request.Tenant, name)
+			ordered, _ := st.Certificate(ch.Request.Tenant, name)
 			names = slices.Concat(names, chain[0].GetDnsNames(), ordered.GetSpec().GetNames())
 		}
 		return checkCoverage(use, names)
@@ -54,7 +56,7 @@ func checkCoverage(use gateway.CertificateUse, dnsNames []string) (warning, noti
 	domain, wildcard := strings.CutPrefix(use.Hostname, "*")
 	partly := wildcard && slices.ContainsFunc(dnsNames, func(name string) bool { return strings.HasSuffix(strings.ToLower(name), domain) })
 	has := "it has no subject alternative names"
-	if dnsNames = sortedSet(dnsNames); len(dnsNames) > 0 {
+	if dnsNames = rest.SortedSet(dnsNames); len(dnsNames) > 0 {
 		has = fmt.Sprintf("its names are %.300s", strings.Join(dnsNames, ", "))
 	}
 	detail := fmt.Sprintf("the certificate in secret %s is not valid for %s", strings.Join(use.Secrets, ", "), use.Hostname)
@@ -66,8 +68,8 @@ func checkCoverage(use gateway.CertificateUse, dnsNames []string) (warning, noti
 
 // lostHostnames returns a notice if a secret's new certificate lacks a name that the stored one has,
 // and that a Gateway listener serves with it.
-func (c *call) lostHostnames(st *fsm.State, secret string, chain []*fsmpb.Certificate) []wire.FieldError {
-	tenant := c.param("tenant")
+func lostHostnames(c *rest.Call, st *fsm.State, secret string, chain []*fsmpb.Certificate) []wire.FieldError {
+	tenant := c.Param("tenant")
 	stored, _ := st.Secret(tenant, secret)
 	old := stored.GetInfo().GetCertificates()
 	if len(old) == 0 || len(chain) == 0 || slices.Equal(old[0].GetDnsNames(), chain[0].GetDnsNames()) {
@@ -76,7 +78,7 @@ func (c *call) lostHostnames(st *fsm.State, secret string, chain []*fsmpb.Certif
 	var lost []string
 	for f := range st.Fleets(tenant, "") {
 		rev, _ := st.Revision(tenant, f.GetName(), 0)
-		if !rev.HasDocuments() || !c.has(f.GetName()) {
+		if !rev.HasDocuments() || !c.HasRole(f.GetName()) {
 			continue
 		}
 		for res := range rev.Resources(fsm.TypeListener) {
@@ -93,12 +95,12 @@ func (c *call) lostHostnames(st *fsm.State, secret string, chain []*fsmpb.Certif
 	}
 	return []wire.FieldError{{Code: wire.CodeUnusableCertificate, Detail: fmt.Sprintf("unlike the previous certificate, "+
 		"this one is not valid for %.300s, which a Gateway serves with it; "+
-		"clients will reject it until you change the listener or the certificate", strings.Join(sortedSet(lost), ", "))}}
+		"clients will reject it until you change the listener or the certificate", strings.Join(rest.SortedSet(lost), ", "))}}
 }
 
-// awaitedBy returns a notice for the first fleets whose Ingresses have lacked a certificate. They keep the
+// WaitingFleetNotices returns a notice for the first fleets whose Ingresses have lacked a certificate. They keep the
 // default one until their documents are translated again, which only the Kubernetes controller does itself.
-func (c *call) awaitedBy(st *fsm.State, secret *fsmpb.PutSecret) (notices []wire.FieldError) {
+func WaitingFleetNotices(c *rest.Call, st *fsm.State, secret *fsmpb.PutSecret) (notices []wire.FieldError) {
 	if len(secret.GetInfo().GetCertificates()) == 0 {
 		return nil
 	}
@@ -106,8 +108,8 @@ func (c *call) awaitedBy(st *fsm.State, secret *fsmpb.PutSecret) (notices []wire
 		rev, _ := st.Revision(f.GetTenant(), f.GetName(), 0)
 		for res := range rev.Resources(fsm.TypeTranslationInputs) {
 			inputs := &fsmpb.TranslationInputs{}
-			if bytes.Contains(res.GetBody(), []byte(secret.GetName())) && c.has(f.GetName()) && proto.Unmarshal(res.GetBody(), inputs) == nil &&
-				!inputs.GetKubernetesSemantics() && slices.Contains(inputs.GetMissingSecrets(), secret.GetName()) && len(notices) < maxNamed {
+			if bytes.Contains(res.GetBody(), []byte(secret.GetName())) && c.HasRole(f.GetName()) && proto.Unmarshal(res.GetBody(), inputs) == nil &&
+				!inputs.GetKubernetesSemantics() && slices.Contains(inputs.GetMissingSecrets(), secret.GetName()) && len(notices) < rest.MaxListed {
 				notices = append(notices, wire.FieldError{Detail: fmt.Sprintf(
 					"fleet %s uses this certificate only after its next change: apply the Ingress that names it again", f.GetName())})
 			}
@@ -129,11 +131,11 @@ func serverNamesOf(rev *fsm.Revision, listener *fsmpb.Resource, secret string) (
 }
 
 // checkClientUsage returns a warning if servers would reject a certificate from a client.
-func (s *Server) checkClientUsage(x *fsmpb.Secret) string {
-	if s.deps.Secrets == nil {
+func (s *Service) checkClientUsage(x *fsmpb.Secret) string {
+	if s.deps.Sealer == nil {
 		return ""
 	}
-	plain, _ := s.deps.Secrets.Open(x.GetTenant(), x.GetName(), x.GetKeyId(), x.GetSealed()) // nil without its key
+	plain, _ := s.deps.Sealer.Open(x.GetTenant(), x.GetName(), x.GetKeyId(), x.GetSealed()) // nil without its key
 	defer clear(plain)
 	leaf, _ := leafOfSecret(plain)
 	if leaf == nil || len(leaf.ExtKeyUsage)+len(leaf.UnknownExtKeyUsage) == 0 ||

@@ -1,4 +1,4 @@
-package api
+package secrets
 
 import (
 	"bytes"
@@ -9,16 +9,17 @@ import (
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/api/internal/seal"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// copyHeader precedes the chain in the copy that a [handover] makes. PEM parsers skip such text. As a
+// copyHeader precedes the chain in the copy that package sites makes. PEM parsers skip such text. As a
 // part of the content, it survives rollbacks and restores, and ends with the next certificate.
 const copyHeader = "Temporary copy of the secret %q\n"
 
-// copyOf returns the command that stores a certificate and its key under another name.
-func (s *Server) copyOf(from *fsmpb.Secret, name string) (*fsmpb.PutSecret, error) {
+// CopyOf returns the command that stores a certificate and its key under another name.
+func (s *Service) CopyOf(from *fsmpb.Secret, name string) (*fsmpb.PutSecret, error) {
 	secret, err := s.decryptSecret(from)
 	if err != nil {
 		return nil, err
@@ -32,15 +33,15 @@ func (s *Server) copyOf(from *fsmpb.Secret, name string) (*fsmpb.PutSecret, erro
 	if err != nil {
 		return nil, err
 	}
-	command := s.sealed(from.Tenant, name, plain)
+	command := seal.Secret(s.deps.Sealer, from.Tenant, name, plain)
 	command.Info = from.Info
 	return command, nil
 }
 
-// mustWithdrawCopy reports whether a secret, which may be nil, is a copy whose key one of the fleets can
+// MustWithdrawCopy reports whether a secret, which may be nil, is a copy whose key one of the fleets can
 // get neither from it nor from its source so far. No fleets means all.
-func (s *Server) mustWithdrawCopy(st *fsm.State, x *fsmpb.Secret, fleets []string) bool {
-	if leafOf(x) == nil || servesAll(x, fleets) {
+func (s *Service) MustWithdrawCopy(st *fsm.State, x *fsmpb.Secret, fleets []string) bool {
+	if LeafOf(x) == nil || ServesAll(x, fleets) {
 		return false
 	}
 	secret, err := s.decryptSecret(x)
@@ -53,7 +54,7 @@ func (s *Server) mustWithdrawCopy(st *fsm.State, x *fsmpb.Secret, fleets []strin
 	}
 	source, _ := st.Secret(x.Tenant, name)
 	added := slices.DeleteFunc(slices.Clone(fleets), func(fleet string) bool { return fsm.Serves(x, fleet) })
-	return leafOf(source).GetFingerprint() != leafOf(x).GetFingerprint() || !servesAll(source, added)
+	return LeafOf(source).GetFingerprint() != LeafOf(x).GetFingerprint() || !ServesAll(source, added)
 }
 
 // resemblesCopy judges a secret without its content. It spares an issued certificate, and an upload that
@@ -64,15 +65,15 @@ func resemblesCopy(st *fsm.State, x *fsmpb.Secret) bool {
 		return false
 	}
 	for other := range st.SecretsOf(x.Tenant, "") {
-		if other.Name != x.Name && leafOf(other).GetFingerprint() == leafOf(x).GetFingerprint() {
+		if other.Name != x.Name && LeafOf(other).GetFingerprint() == LeafOf(x).GetFingerprint() {
 			return true
 		}
 	}
 	return false
 }
 
-func (s *Server) decryptSecret(x *fsmpb.Secret) (*tlsv3.Secret, error) {
-	plain, err := s.deps.Secrets.Open(x.Tenant, x.Name, x.KeyId, x.Sealed)
+func (s *Service) decryptSecret(x *fsmpb.Secret) (*tlsv3.Secret, error) {
+	plain, err := s.deps.Sealer.Open(x.Tenant, x.Name, x.KeyId, x.Sealed)
 	if err != nil {
 		return nil, err
 	}
@@ -86,16 +87,16 @@ func inlineChain(secret *tlsv3.Secret) []byte {
 	return append([]byte(chain.GetInlineString()), chain.GetInlineBytes()...)
 }
 
-// leafOf returns the first certificate of a secret. Both may be nil.
-func leafOf(x *fsmpb.Secret) *fsmpb.Certificate {
+// LeafOf returns the first certificate of a secret. Both may be nil.
+func LeafOf(x *fsmpb.Secret) *fsmpb.Certificate {
 	if chain := x.GetInfo().GetCertificates(); len(chain) > 0 {
 		return chain[0]
 	}
 	return nil
 }
 
-// servesAll reports whether each of the fleets may use a secret. No fleets means all.
-func servesAll(x *fsmpb.Secret, fleets []string) bool {
+// ServesAll reports whether each of the fleets may use a secret. No fleets means all.
+func ServesAll(x *fsmpb.Secret, fleets []string) bool {
 	if len(fleets) == 0 {
 		return len(x.GetFleets()) == 0
 	}

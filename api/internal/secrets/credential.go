@@ -1,17 +1,23 @@
-package api
+package secrets
 
 import (
 	"bytes"
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"strings"
 	"time"
 
 	"golang.org/x/net/http/httpguts"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/pipeline"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/review"
+	"github.com/org/envoy-control-plane/api/internal/seal"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -30,51 +36,51 @@ func isCredential(raw []byte) bool {
 }
 
 // putCredential stores a credential. Whoever may write it decides for the whole tenant what sources get.
-func (s *Server) putCredential(c *call, raw []byte) (*answer, error) {
-	if !c.has("") {
-		return nil, refuse(wire.CodeForbidden, "storing a service discovery credential requires the operator role for the whole tenant")
+func (s *Service) putCredential(c *rest.Call, raw []byte) (*rest.Response, error) {
+	if !c.HasRole("") {
+		return nil, problem.New(wire.CodeForbidden, "storing a service discovery credential requires the operator role for the whole tenant")
 	}
 	var in wire.Credential
-	d := decodeBody(raw, &in)
+	d := rest.DecodeBody(raw, &in)
 	for i := range d.Errors { // they may quote the body
 		if d.Errors[i].Code == wire.CodeInvalid {
 			d.Errors[i].Detail = "must be a string"
 		}
 	}
-	credential := d.credential(&in)
+	credential := decodeCredential(d, &in)
 	if err := d.Err(); err != nil {
-		return nil, withoutText(err)
+		return nil, rest.RedactSyntaxError(err)
 	}
 	plain, err := proto.Marshal(credential)
 	if err != nil {
 		return nil, err
 	}
-	command := s.sealed(c.param("tenant"), c.param("secret"), bytes.Clone(plain))
+	command := seal.Secret(s.deps.Sealer, c.Param("tenant"), c.Param("secret"), bytes.Clone(plain))
 	// The address belongs to the content: with another one the secret is another.
-	command.Hash = s.deps.Secrets.Digest(command.Hash, []byte(in.For))
+	command.Hash = s.deps.Sealer.Digest(command.Hash, []byte(in.For))
 	command.Info = &fsmpb.SecretInfo{Kind: kindCredential, For: in.For}
 	clear(plain)
-	if command.ExpectVersion, err = s.expectedVersion(c); err != nil {
+	if command.ExpectVersion, err = s.node.ExpectedVersion(c); err != nil {
 		return nil, err
 	}
-	sum, err := s.keyedSum(raw)
+	sum, err := seal.BodyDigest(s.deps.Sealer, raw)
 	if err != nil {
 		return nil, err
 	}
 	op := &fsmpb.Command_PutSecret{PutSecret: command}
-	o, err := s.submit(c, submission{command: &fsmpb.Command{Op: op}, raw: sum, kind: review.Put})
+	o, err := s.deps.Pipeline.Submit(c, pipeline.Submission{Command: &fsmpb.Command{Op: op}, Raw: sum, Kind: review.Put})
 	if err != nil {
 		return nil, err
 	}
-	w := s.liveWriteOf(c, o)
-	written := c.secretWritten(w, command, nil)
-	written.Notices = append(expiryNotices(credential, time.Now()), o.findings...)
-	return &answer{status: statusOf(w.result), body: written}, nil
+	w := s.deps.Pipeline.LiveWriteOf(c, o)
+	written := WriteResponse(c, w, command, nil)
+	written.Notices = append(expiryNotices(credential, time.Now()), o.Findings...)
+	return &rest.Response{Status: rest.WriteStatus(w.Result), Body: written}, nil
 }
 
-// credential validates and normalizes the body of a PUT. Its errors never quote a secret.
-func (d decoder) credential(in *wire.Credential) *fsmpb.Credential {
-	in.For = d.address("for", in.For, true)
+// decodeCredential validates and normalizes the body of a PUT. Its errors never quote a secret.
+func decodeCredential(d *decode.Decoder, in *wire.Credential) *fsmpb.Credential {
+	in.For = DecodeAddress(d, "for", in.For, true)
 	in.Token = strings.TrimSpace(in.Token)
 	if in.Cert != "" || in.Key != "" {
 		if _, err := tls.X509KeyPair([]byte(in.Cert), []byte(in.Key)); err != nil {
@@ -90,17 +96,17 @@ func (d decoder) credential(in *wire.Credential) *fsmpb.Credential {
 		d.Fail(wire.CodeInvalid, "scheme", "requires a token")
 	case basic && (!strings.Contains(in.Token, ":") || strings.ContainsAny(in.Token, "\r\n")):
 		d.Fail(wire.CodeInvalid, "token", "must be USER:PASSWORD for basic authentication, not encoded in base64")
-	case !basic && !printableASCII(in.Token):
+	case !basic && !rest.IsPrintableASCII(in.Token):
 		d.Fail(wire.CodeInvalid, "token", "contains a character that is not allowed in an HTTP header")
 	}
 	if in.CA != "" {
-		if err := checkCA([]byte(in.CA)); err != nil {
+		if err := decode.CheckCA([]byte(in.CA)); err != nil {
 			d.Fail(wire.CodeInvalid, "ca", "%v", err)
 		}
 	}
 	return &fsmpb.Credential{
 		Ca: in.CA, Token: in.Token, Cert: in.Cert, Key: in.Key, Scheme: in.Scheme,
-		ServerName: d.Text("tls_server_name", in.TLSServerName, maxURLBytes),
+		ServerName: d.Text("tls_server_name", in.TLSServerName, decode.MaxURLBytes),
 	}
 }
 
@@ -110,10 +116,25 @@ func expiryNotices(c *fsmpb.Credential, now time.Time) []wire.FieldError {
 	if validity == nil {
 		return nil
 	}
-	at, verb := instantJSON(validity.GetNotAfter()), "expires"
+	at, verb := rest.Time(validity.GetNotAfter()), "expires"
 	if at.Before(now) {
 		verb = "expired"
 	}
 	return []wire.FieldError{{Detail: fmt.Sprintf("the credential %s at %s, and sources with an expired credential stop updating "+
 		"endpoints. Credentials are not renewed automatically: replace them before they expire, or use a long-lived credential", verb, at.Format(time.RFC3339))}}
+}
+
+// DecodeAddress validates the URL of a registry, and returns it without a trailing slash. A source
+// and its credential must spell the address in the same way.
+func DecodeAddress(d *decode.Decoder, path, text string, withQuery bool) string {
+	u, err := url.Parse(d.Text(path, text, decode.MaxURLBytes))
+	switch {
+	case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
+		d.Fail(wire.CodeInvalid, path, "must be a URL such as https://registry.example.com:8443")
+	case u.User != nil:
+		d.Fail(wire.CodeInvalid, path, "the URL must not contain credentials: store them in a secret")
+	case u.Fragment != "" || u.RawQuery != "" && !withQuery:
+		d.Fail(wire.CodeInvalid, path, "the URL must not have a fragment, and only sources of kind \"http\" may have a query string")
+	}
+	return strings.TrimSuffix(text, "/")
 }

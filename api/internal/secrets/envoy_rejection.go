@@ -1,4 +1,4 @@
-package api
+package secrets
 
 import (
 	"crypto/ecdsa"
@@ -16,17 +16,17 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// checkCertificate reports a valid certificate that Envoy rejects. Secrets have no rollout that would
+// CheckCertificate reports a valid certificate that Envoy rejects. Secrets have no rollout that would
 // catch it, and a starting Envoy may also drop the other secrets of the same response. It is an
 // error if a Gateway uses the secret, and otherwise a notice, because earlier releases accept it.
-func (s *Server) checkCertificate(tenant, name string, plain []byte) (notices, errs []wire.FieldError) {
+func (s *Service) CheckCertificate(tenant, name string, plain []byte) (notices, errs []wire.FieldError) {
 	reason := whyRejected(plain)
 	if reason == "" {
 		return nil, nil
 	}
 	detail := "Envoy rejects this certificate on a listener, because " + reason +
 		"; after a restart, a proxy could lose its other certificates too. Use another certificate"
-	st := s.deps.Cluster.State()
+	st := s.node.State()
 	for f := range st.Fleets(tenant, "") {
 		for n, res := range st.InService(tenant, f.GetName(), fsm.TypeListener) {
 			rev, _ := st.Revision(tenant, f.GetName(), n)

@@ -1,14 +1,17 @@
-package api
+package secrets
 
 import (
 	"fmt"
+	"slices"
 
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway/credentials"
+	"github.com/org/envoy-control-plane/internal/site"
 )
 
 // passwordFile returns the htpasswd file in an encoded secret, which is empty if there is none.
@@ -19,10 +22,10 @@ func passwordFile(plain []byte) ([]byte, error) {
 	return append([]byte(file.GetInlineString()), file.GetInlineBytes()...), err
 }
 
-// checkPasswords refuses a secret with users that older nodes would not send to their proxies. It uses
+// CheckPasswords refuses a secret with users that older nodes would not send to their proxies. It uses
 // those nodes' error code, on which every Kubernetes controller revokes the previous passwords.
-func (s *Server) checkPasswords(plain []byte) []wire.FieldError {
-	if s.deps.Cluster.State().FeatureLevel() >= fsm.LevelApplications {
+func (s *Service) CheckPasswords(plain []byte) []wire.FieldError {
+	if s.node.State().FeatureLevel() >= fsm.LevelApplications {
 		return nil
 	}
 	if file, _ := passwordFile(plain); credentials.IsPlainSHA(file) {
@@ -31,4 +34,48 @@ func (s *Server) checkPasswords(plain []byte) []wire.FieldError {
 	return []wire.FieldError{{Path: "generic_secret.secrets", Code: wire.CodeInvalidResource, Detail: fmt.Sprintf(
 		"apr1 hashes and comments after a hash require feature level %d: run `ecpctl cluster finalize`, or use `htpasswd -s`",
 		fsm.LevelApplications)}}
+}
+
+// UsersIn returns the users in a secret. There are none if the secret is nil,
+// or if the fleet may not use it.
+func (s *Service) UsersIn(x *fsmpb.Secret, fleet string) ([]credentials.User, error) {
+	if x == nil || s.deps.Sealer == nil || !fsm.Serves(x, fleet) {
+		return nil, nil
+	}
+	var file []byte
+	plain, err := s.deps.Sealer.Open(x.GetTenant(), x.GetName(), x.GetKeyId(), x.GetSealed())
+	if err == nil {
+		file, err = passwordFile(plain)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the users in secret %s: %w", x.GetName(), err)
+	}
+	users, _ := credentials.ParseUsers(file) // proxies get only these
+	return users, nil
+}
+
+// UserNames returns the sorted names of users.
+func UserNames(users []credentials.User) (names []string) {
+	for _, u := range users {
+		names = append(names, u.Name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// WithUsers returns a site's spec, which may be nil, with the names of its users. They change without
+// a revision, so they cannot be cached with the rest.
+func (s *Service) WithUsers(spec *wire.SiteSpec, st *fsm.State, rev *fsm.Revision, host string, documents site.Lookup) *wire.SiteSpec {
+	if spec == nil || rev == nil {
+		return spec
+	}
+	fleet := rev.Info.GetFleet()
+	x, exists := st.Secret(rev.Info.GetTenant(), site.UsersSecret(host, fleet, documents))
+	if !exists {
+		return spec
+	}
+	users, _ := s.UsersIn(x, fleet) // nobody can sign in with an unreadable secret
+	spec = new(*spec)
+	spec.BasicAuthUser = UserNames(users)
+	return spec
 }

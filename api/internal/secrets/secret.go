@@ -1,112 +1,102 @@
-package api
+package secrets
 
 import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
+	"github.com/org/envoy-control-plane/api/internal/pipeline"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/review"
+	"github.com/org/envoy-control-plane/api/internal/seal"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// sealing calls a handler only when the node has a key.
-func sealing(f func(s *Server, c *call) (*answer, error)) handler {
-	return func(s *Server, c *call) (*answer, error) {
-		if s.deps.Secrets == nil {
-			return nil, errSecretsDisabled()
-		}
-		return f(s, c)
-	}
-}
-
-func errSecretsDisabled() error {
-	return refuse(wire.CodeSecretsDisabled, "secrets are disabled because this control plane node has no encryption key; see --secrets-key-file")
-}
-
-func secretJSON(x *fsmpb.Secret) wire.Secret {
+// SecretJSON converts a secret for a response, without its content.
+func SecretJSON(x *fsmpb.Secret) wire.Secret {
 	out := wire.Secret{
 		Name: x.GetName(), Tenant: x.GetTenant(), Kind: x.GetInfo().GetKind(), Version: x.GetVersion(),
-		Index: x.GetIndex(), At: instantJSON(x.GetAt()), By: x.GetBy(), KeyID: x.GetKeyId(),
+		Index: x.GetIndex(), At: rest.Time(x.GetAt()), By: x.GetBy(), KeyID: x.GetKeyId(),
 		Certificates: []wire.Certificate{}, Fleets: x.GetFleets(), For: x.GetInfo().GetFor(),
 		Keys: x.GetInfo().GetKeys(), ClientID: x.GetInfo().GetClientId(),
 	}
 	for _, c := range x.GetInfo().GetCertificates() {
 		out.Certificates = append(out.Certificates, wire.Certificate{
 			Subject: c.GetSubject(), Issuer: c.GetIssuer(), DNSNames: c.GetDnsNames(), Serial: c.GetSerial(),
-			Fingerprint: c.GetFingerprint(), NotBefore: instantJSON(c.GetNotBefore()), NotAfter: instantJSON(c.GetNotAfter()),
+			Fingerprint: c.GetFingerprint(), NotBefore: rest.Time(c.GetNotBefore()), NotAfter: rest.Time(c.GetNotAfter()),
 		})
 	}
 	return out
 }
 
-func listSecrets(s *Server, c *call, st *fsm.State) (any, error) {
-	if _, err := tenantOf(c, st); err != nil {
+func (s *Service) listSecrets(c *rest.Call, st *fsm.State) (any, error) {
+	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, err
 	}
-	p, err := c.page("secrets")
+	p, err := c.Page("secrets")
 	if err != nil {
 		return nil, err
 	}
-	uses, err := c.uses(st, fsmpb.Reference_SECRET)
+	uses, err := fleetstate.UsedBy(c, st, fsmpb.Reference_SECRET)
 	if err != nil {
 		return nil, err
 	}
-	return paged(p, st.SecretsOf(c.param("tenant"), p.after), (*fsmpb.Secret).GetName, c.mayUse, func(x *fsmpb.Secret) wire.Secret {
-		out := secretJSON(x)
-		out.UsedBy, out.Expires = uses[x.GetName()], s.credentialExpiry(x)
+	visible := func(x *fsmpb.Secret) bool { return MayUse(c, x) }
+	return rest.Paginate(p, st.SecretsOf(c.Param("tenant"), p.After), (*fsmpb.Secret).GetName, visible, func(x *fsmpb.Secret) wire.Secret {
+		out := SecretJSON(x)
+		out.UsedBy, out.Expires = uses[x.GetName()], s.CredentialExpiry(x)
 		return out
 	}), nil
 }
 
-func getSecret(s *Server, c *call, st *fsm.State) (any, error) {
-	if _, err := tenantOf(c, st); err != nil {
+func (s *Service) getSecret(c *rest.Call, st *fsm.State) (any, error) {
+	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, err
 	}
-	row, ok := st.Secret(c.param("tenant"), c.param("secret"))
-	if !ok || !c.mayUse(row) {
-		return nil, refuse(wire.CodeSecretNotFound, "tenant %q has no secret %q", c.param("tenant"), c.param("secret"))
+	row, ok := st.Secret(c.Param("tenant"), c.Param("secret"))
+	if !ok || !MayUse(c, row) {
+		return nil, problem.New(wire.CodeSecretNotFound, "tenant %q has no secret %q", c.Param("tenant"), c.Param("secret"))
 	}
-	out := secretJSON(row)
-	out.Expires = s.credentialExpiry(row)
+	out := SecretJSON(row)
+	out.Expires = s.CredentialExpiry(row)
 	return out, nil
 }
 
-// mayUse reports whether one of the caller's fleets may use a secret.
-func (c *call) mayUse(x *fsmpb.Secret) bool {
-	own := c.fleets()
+// MayUse reports whether one of the caller's fleets may use a secret.
+func MayUse(c *rest.Call, x *fsmpb.Secret) bool {
+	own := c.PermittedFleets()
 	return own == nil || slices.ContainsFunc(own, func(fleet string) bool { return fsm.Serves(x, fleet) })
 }
 
-// allFleets stands for all fleets that the caller operates.
-const allFleets = "*"
+// AllFleets stands for all fleets that the caller operates.
+const AllFleets = "*"
 
-// setFleets sets which fleets may use a secret: those that the request names. If it names none, a secret that exists
+// SetFleets sets which fleets may use a secret: those that the request names. If it names none, a secret that exists
 // keeps its fleets. An operator of some fleets can write secrets for these only.
-func (s *Server) setFleets(c *call, command *fsmpb.PutSecret) error {
-	command.Within = c.fleets()
+func (s *Service) SetFleets(c *rest.Call, command *fsmpb.PutSecret) error {
+	command.Within = c.PermittedFleets()
 	command.Fleets = command.Within
-	switch named := c.query.Get("fleets"); named {
+	switch named := c.Query.Get("fleets"); named {
 	case "":
-		return s.keepFleets(c, command)
-	case allFleets:
+		return s.KeepFleets(c, command)
+	case AllFleets:
 		return nil
 	default:
 		command.Fleets = strings.Split(named, ",")
 	}
 	for _, fleet := range command.Fleets {
-		if detail := checkOwnName(fleet); detail != "" {
-			return refuseParameter("fleets", "%s", detail)
+		if detail := rest.CheckStrictName(fleet); detail != "" {
+			return problem.InvalidParameter("fleets", "%s", detail)
 		}
-		if !c.has(fleet) {
-			return errNoFleet(command.Tenant, fleet)
+		if !c.HasRole(fleet) {
+			return rest.FleetNotFound(command.Tenant, fleet)
 		}
 	}
 	slices.Sort(command.Fleets)
@@ -114,61 +104,60 @@ func (s *Server) setFleets(c *call, command *fsmpb.PutSecret) error {
 	return nil
 }
 
-func (s *Server) keepFleets(c *call, command *fsmpb.PutSecret) error {
+// KeepFleets makes a command leave the fleets of an existing secret unchanged.
+func (s *Service) KeepFleets(c *rest.Call, command *fsmpb.PutSecret) error {
 	command.KeepFleets = true
-	if s.deps.Cluster.State().FeatureLevel() >= fsm.LevelBounds {
+	if s.node.State().FeatureLevel() >= fsm.LevelBounds {
 		return nil
 	}
-	st, err := s.confirmed(c.ctx)
+	st, err := s.node.ConfirmedState(c.Ctx)
 	if err != nil || st.FeatureLevel() >= fsm.LevelBounds {
 		return err
 	}
 	// Older nodes replace them. A change between the read and the write is lost then.
 	command.KeepFleets = false
-	if x, ok := st.Secret(command.Tenant, command.Name); ok && c.mayGive(x) {
+	if x, ok := st.Secret(command.Tenant, command.Name); ok && MayWrite(c, x) {
 		command.Fleets = x.GetFleets()
 	}
 	return nil
 }
 
-// putSecret encrypts the secret before anything else gets it. A keyed digest of the body
-// stands for it in the hash of the Idempotency-Key: a plain hash in the state would let
-// somebody guess a weak password.
-func (s *Server) putSecret(c *call) (*answer, error) {
-	raw, err := c.body()
+// putSecret encrypts the secret before anything else gets it.
+func (s *Service) putSecret(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
-		return nil, withoutText(err)
+		return nil, rest.RedactSyntaxError(err)
 	}
 	if raw == nil {
-		return nil, refuseAll([]wire.FieldError{{Detail: "a Secret is required", Code: wire.CodeInvalid}})
+		return nil, problem.InvalidBody([]wire.FieldError{{Detail: "a Secret is required", Code: wire.CodeInvalid}})
 	}
 	if isCredential(raw) {
 		return s.putCredential(c, raw)
 	}
-	tenant, name := c.param("tenant"), c.param("secret")
-	plain, info, notes := s.deps.Resources.DecodeSecret(c.ctx, name, raw)
-	if c.ctx.Err() != nil {
-		return nil, c.ctx.Err()
+	tenant, name := c.Param("tenant"), c.Param("secret")
+	plain, info, notes := s.deps.Resources.DecodeSecret(c.Ctx, name, raw)
+	if c.Ctx.Err() != nil {
+		return nil, c.Ctx.Err()
 	}
 	if info == nil {
-		return nil, refuseAll(notes)
+		return nil, problem.InvalidBody(notes)
 	}
-	notices, errs := s.checkCertificate(tenant, name, plain)
-	errs = append(errs, s.checkPasswords(plain)...)
+	notices, errs := s.CheckCertificate(tenant, name, plain)
+	errs = append(errs, s.CheckPasswords(plain)...)
 	if errs != nil {
 		clear(plain)
-		return nil, refuseAll(errs)
+		return nil, problem.InvalidBody(errs)
 	}
-	notices = append(notices, c.lostHostnames(s.deps.Cluster.State(), name, info.GetCertificates())...)
-	command := s.sealed(tenant, name, plain)
+	notices = append(notices, lostHostnames(c, s.node.State(), name, info.GetCertificates())...)
+	command := seal.Secret(s.deps.Sealer, tenant, name, plain)
 	command.Info = info
-	if err := s.setFleets(c, command); err != nil {
+	if err := s.SetFleets(c, command); err != nil {
 		return nil, err
 	}
-	if command.ExpectVersion, err = s.expectedVersion(c); err != nil {
+	if command.ExpectVersion, err = s.node.ExpectedVersion(c); err != nil {
 		return nil, err
 	}
-	sum, err := s.keyedSum(raw)
+	sum, err := seal.BodyDigest(s.deps.Sealer, raw)
 	if err != nil {
 		return nil, err
 	}
@@ -176,45 +165,37 @@ func (s *Server) putSecret(c *call) (*answer, error) {
 }
 
 // writeSecret stores a secret, and warns of fleets that need it and may not use it.
-func (s *Server) writeSecret(
-	c *call, kind review.Kind, raw []byte, command *fsmpb.PutSecret, warnings, notices []wire.FieldError,
-) (*answer, error) {
+func (s *Service) writeSecret(
+	c *rest.Call, kind review.Kind, raw []byte, command *fsmpb.PutSecret, warnings, notices []wire.FieldError,
+) (*rest.Response, error) {
 	op := &fsmpb.Command_PutSecret{PutSecret: command}
-	o, err := s.submit(c, submission{command: &fsmpb.Command{Op: op}, raw: raw, kind: kind})
+	o, err := s.deps.Pipeline.Submit(c, pipeline.Submission{Command: &fsmpb.Command{Op: op}, Raw: raw, Kind: kind})
 	if err != nil {
 		return nil, err
 	}
-	w := s.liveWriteOf(c, o)
-	written := c.secretWritten(w, command, warnings)
-	written.Notices = slices.Concat(notices, c.awaitedBy(s.deps.Cluster.State(), command), o.findings)
-	return &answer{status: statusOf(w.result), body: written}, nil
+	w := s.deps.Pipeline.LiveWriteOf(c, o)
+	written := WriteResponse(c, w, command, warnings)
+	written.Notices = slices.Concat(notices, WaitingFleetNotices(c, s.node.State(), command), o.Findings)
+	return &rest.Response{Status: rest.WriteStatus(w.Result), Body: written}, nil
 }
 
-// secretWritten returns the response to a write of a secret.
-func (c *call) secretWritten(w *liveWrite, command *fsmpb.PutSecret, warnings []wire.FieldError) wire.SecretWritten {
+// WriteResponse returns the response to a write of a secret.
+func WriteResponse(c *rest.Call, w *pipeline.LiveWrite, command *fsmpb.PutSecret, warnings []wire.FieldError) wire.SecretWritten {
 	out := wire.SecretWritten{
-		Name: command.Name, Tenant: command.Tenant, Index: w.result.GetIndex(), DryRun: w.dry,
-		Unchanged: w.result.GetUnchanged(), Warnings: append(warnings, fieldErrors(w.result.GetWarnings())...),
+		Name: command.Name, Tenant: command.Tenant, Index: w.Result.GetIndex(), DryRun: w.DryRun,
+		Unchanged: w.Result.GetUnchanged(), Warnings: append(warnings, rest.FieldErrors(w.Result.GetWarnings())...),
 	}
 	if len(command.Fleets) > 0 {
 		var barred []wire.FieldError
-		barred, out.RollbackTo = c.barredBy(w.state(), command)
+		barred, out.RollbackTo = ExcludedFleetWarnings(c, w.State(), command)
 		out.Warnings = append(out.Warnings, barred...)
 	}
 	return out
 }
 
-// sealed returns the command that stores a secret, with its content encrypted. It clears the plain content.
-func (s *Server) sealed(tenant, name string, plain []byte) *fsmpb.PutSecret {
-	command := &fsmpb.PutSecret{Tenant: tenant, Name: name, Hash: s.deps.Secrets.Digest([]byte(tenant), []byte(name), plain)}
-	command.Sealed, command.KeyId = s.deps.Secrets.Seal(tenant, name, plain)
-	clear(plain)
-	return command
-}
-
-// CertificateSecret returns the command that stores a certificate and its private key, both in PEM, as a secret. The leader uses it
-// for those that it gets from authorities.
-func (s *Server) CertificateSecret(ctx context.Context, tenant, name string, chain, key []byte) (*fsmpb.PutSecret, error) {
+// CertificateSecret returns the command that stores a certificate and its private key, both in PEM
+// format, as a secret.
+func (s *Service) CertificateSecret(ctx context.Context, tenant, name string, chain, key []byte) (*fsmpb.PutSecret, error) {
 	text := func(pem []byte) map[string]string { return map[string]string{"inline_string": string(pem)} }
 	raw, err := json.Marshal(map[string]any{"tls_certificate": map[string]any{"certificate_chain": text(chain), "private_key": text(key)}})
 	if err != nil {
@@ -222,19 +203,20 @@ func (s *Server) CertificateSecret(ctx context.Context, tenant, name string, cha
 	}
 	plain, info, notes := s.deps.Resources.DecodeSecret(ctx, name, raw)
 	if info == nil {
-		return nil, cmp.Or(ctx.Err(), error(refuseAll(notes)))
+		return nil, cmp.Or(ctx.Err(), error(problem.InvalidBody(notes)))
 	}
-	command := s.sealed(tenant, name, plain)
+	command := seal.Secret(s.deps.Sealer, tenant, name, plain)
 	command.Info = info
 	return command, nil
 }
 
-// barredBy warns of the caller's fleets that need a secret and may not use it as it is written. back is the number of
-// the newest earlier content that all of them could use, if the caller may bring it back; 0: there is none.
-func (c *call) barredBy(st *fsm.State, command *fsmpb.PutSecret) (warnings []wire.FieldError, back uint64) {
+// ExcludedFleetWarnings warns of the caller's fleets that need a secret but may not use it after a
+// write. back is the number of the newest previous version that all of them could use and that the
+// caller may restore, or 0.
+func ExcludedFleetWarnings(c *rest.Call, st *fsm.State, command *fsmpb.PutSecret) (warnings []wire.FieldError, back uint64) {
 	var barred []string
 	for f := range st.Fleets(command.Tenant, "") {
-		if !slices.Contains(command.Fleets, f.GetName()) && c.has(f.GetName()) && needsSecret(st, f, command.Name) {
+		if !slices.Contains(command.Fleets, f.GetName()) && c.HasRole(f.GetName()) && needsSecret(st, f, command.Name) {
 			barred = append(barred, f.GetName())
 		}
 	}
@@ -242,7 +224,7 @@ func (c *call) barredBy(st *fsm.State, command *fsmpb.PutSecret) (warnings []wir
 		return nil, 0
 	}
 	past := slices.Collect(st.PastSecrets(command.Tenant, command.Name))
-	for _, fleet := range barred[:min(len(barred), maxNamed)] {
+	for _, fleet := range barred[:min(len(barred), rest.MaxListed)] {
 		detail := fmt.Sprintf("fleet %s references the secret but is not allowed to use it", fleet)
 		if len(command.Info.GetKeys()) > 0 {
 			detail += ": the fleet's proxies get no passwords or API keys from it"
@@ -253,7 +235,7 @@ func (c *call) barredBy(st *fsm.State, command *fsmpb.PutSecret) (warnings []wir
 	}
 	for _, p := range past {
 		x := p.GetSecret()
-		if c.mayGive(x) && !slices.ContainsFunc(barred, func(fleet string) bool { return !fsm.Serves(x, fleet) }) {
+		if MayWrite(c, x) && !slices.ContainsFunc(barred, func(fleet string) bool { return !fsm.Serves(x, fleet) }) {
 			return warnings, p.GetNumber()
 		}
 	}
@@ -270,36 +252,19 @@ func needsSecret(st *fsm.State, f *fsmpb.Fleet, name string) bool {
 	return false
 }
 
-// brokenAt is where a body is broken, as the refusal says it.
-var brokenAt = regexp.MustCompile(`^(yaml: )?(line \d+)`)
-
-// withoutText removes the cause from a YAML syntax error, because it may quote the body.
-func withoutText(err error) error {
-	p, ok := errors.AsType[*wire.Problem](err)
-	if !ok || p.Code != wire.CodeMalformedYAML {
-		return err
-	}
-	if at := brokenAt.FindStringSubmatch(p.Detail); at != nil {
-		return refuse(p.Code, "%s: the request body cannot be parsed", at[2])
-	}
-	return refuse(p.Code, "the request body cannot be parsed")
-}
-
-// keyedSum returns the keyed digest of a body, as JSON.
-func (s *Server) keyedSum(raw []byte) ([]byte, error) {
-	body, err := decode.Canonical(raw)
+func (s *Service) deleteSecret(c *rest.Call) (*rest.Response, error) {
+	force, err := c.QueryBool("force")
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(s.deps.Secrets.Digest(body))
-}
-
-func (s *Server) deleteSecret(c *call) (*answer, error) {
-	force, err := c.flag("force")
-	if err != nil {
-		return nil, err
-	}
-	return s.delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteSecret{
-		DeleteSecret: &fsmpb.DeleteSecret{Tenant: c.param("tenant"), Name: c.param("secret"), Within: c.fleets(), Force: force},
+	return s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteSecret{
+		DeleteSecret: &fsmpb.DeleteSecret{Tenant: c.Param("tenant"), Name: c.Param("secret"), Within: c.PermittedFleets(), Force: force},
 	}})
+}
+
+// MayWrite reports whether the caller may write a secret for the fleets of this one.
+func MayWrite(c *rest.Call, x *fsmpb.Secret) bool {
+	own := c.PermittedFleets()
+	return own == nil || len(x.GetFleets()) > 0 &&
+		!slices.ContainsFunc(x.GetFleets(), func(fleet string) bool { return !slices.Contains(own, fleet) })
 }

@@ -1,4 +1,4 @@
-package api
+package sitehealth
 
 import (
 	"cmp"
@@ -9,6 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/certificates"
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
+	"github.com/org/envoy-control-plane/api/internal/livetraffic"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -28,8 +33,6 @@ const (
 	maxSiteRules = 200
 	// maxListedBackends is the number of backends of each site in a list of sites. The rest are only counted.
 	maxListedBackends = 10
-	// maxNamedRoutes is the number of routes that a query to the nodes names. For more, it asks for all.
-	maxNamedRoutes = 1000
 )
 
 // siteFleet is a fleet during a request for sites.
@@ -56,22 +59,22 @@ type rankedSite struct {
 
 func (r rankedSite) key() string { return fmt.Sprint(r.rank, " ", r.fleet.GetName(), " ", r.Host) }
 
-func listSites(s *Server, c *call, st *fsm.State) (any, error) {
-	t, err := tenantOf(c, st)
+func (s *Service) listSites(c *rest.Call, st *fsm.State) (any, error) {
+	t, err := rest.TenantOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	p, err := c.page("sites")
+	p, err := c.Page("sites")
 	if err != nil {
 		return nil, err
 	}
 	var fleets []*siteFleet
 	var truncated []string
 	for f := range st.Fleets(t.GetName(), "") {
-		if !c.has(f.GetName()) || cmp.Or(c.query.Get("fleet"), f.GetName()) != f.GetName() {
+		if !c.HasRole(f.GetName()) || cmp.Or(c.Query.Get("fleet"), f.GetName()) != f.GetName() {
 			continue
 		}
-		found, err := s.findSites(c, st, f, c.query.Get("host"), c.query.Get("search"))
+		found, err := s.findSites(c, st, f, c.Query.Get("host"), c.Query.Get("search"))
 		if err != nil {
 			return nil, err
 		}
@@ -88,11 +91,11 @@ func listSites(s *Server, c *call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	start, found := slices.BinarySearchFunc(all, p.after, func(r rankedSite, key string) int { return cmp.Compare(r.key(), key) })
+	start, found := slices.BinarySearchFunc(all, p.After, func(r rankedSite, key string) int { return cmp.Compare(r.key(), key) })
 	if found {
 		start++
 	}
-	rows, next := take(p, slices.Values(all[start:]), rankedSite.key, nil)
+	rows, next := rest.TakePage(p, slices.Values(all[start:]), rankedSite.key, nil)
 	if long {
 		more, err := s.gatherSites(c, st, narrowToPage(rows), false)
 		if err != nil {
@@ -100,8 +103,8 @@ func listSites(s *Server, c *call, st *fsm.State) (any, error) {
 		}
 		absent = append(absent, slices.DeleteFunc(more, func(n wire.MissingNode) bool { return slices.Contains(absent, n) })...)
 	}
-	page, err := encode(p, rows, next, rankedSite.key, func(r rankedSite) (*wire.Site, error) {
-		return s.siteJSON(c, st, r.fleet, r.Site, c.query.Get("host") != ""), nil
+	page, err := rest.EncodePage(p, rows, next, rankedSite.key, func(r rankedSite) (*wire.Site, error) {
+		return s.siteJSON(c, st, r.fleet, r.Site, c.Query.Get("host") != ""), nil
 	})
 	if err != nil {
 		return nil, err
@@ -117,8 +120,8 @@ func listSites(s *Server, c *call, st *fsm.State) (any, error) {
 
 // rankSites orders sites by health, then by fleet and host. For a long list, the fleets' live traffic is
 // incomplete afterwards.
-func (s *Server) rankSites(c *call, st *fsm.State, fleets []*siteFleet, long bool) ([]rankedSite, []wire.MissingNode, error) {
-	window, err := c.siteWindow()
+func (s *Service) rankSites(c *rest.Call, st *fsm.State, fleets []*siteFleet, long bool) ([]rankedSite, []wire.MissingNode, error) {
+	window, err := siteWindow(c)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -175,17 +178,17 @@ func countRoutes(fleets []*siteFleet) (n int) {
 	return n
 }
 
-func getSite(s *Server, c *call, st *fsm.State) (any, error) {
-	fleet, err := fleetOf(c, st)
+func (s *Service) getSite(c *rest.Call, st *fsm.State) (any, error) {
+	fleet, err := rest.FleetOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	f, err := s.findSites(c, st, fleet, c.param("host"), "")
+	f, err := s.findSites(c, st, fleet, c.Param("host"), "")
 	if err != nil {
 		return nil, err
 	}
 	if len(f.sites) == 0 {
-		return nil, refuse(wire.CodeSiteNotFound, "fleet %q has no site %q", f.GetName(), c.param("host"))
+		return nil, problem.New(wire.CodeSiteNotFound, "fleet %q has no site %q", f.GetName(), c.Param("host"))
 	}
 	absent, err := s.gatherSites(c, st, []*siteFleet{f}, false)
 	if err != nil {
@@ -197,9 +200,9 @@ func getSite(s *Server, c *call, st *fsm.State) (any, error) {
 }
 
 // findSites returns a fleet's sites that have the host and contain the search text. Both may be empty.
-func (s *Server) findSites(c *call, st *fsm.State, f *fsmpb.Fleet, host, search string) (*siteFleet, error) {
+func (s *Service) findSites(c *rest.Call, st *fsm.State, f *fsmpb.Fleet, host, search string) (*siteFleet, error) {
 	rev, _ := st.Revision(f.GetTenant(), f.GetName(), f.GetRevision())
-	list, err := s.sites.Get(c.ctx, f.GetTenant(), f.GetName(), explainedFleet(c, st, f.GetName(), rev))
+	list, err := s.deps.SiteLists.Get(c.Ctx, f.GetTenant(), f.GetName(), fleetstate.ExplainableFor(c, st, f.GetName(), rev))
 	if err != nil {
 		return nil, err
 	}
@@ -213,8 +216,8 @@ func (s *Server) findSites(c *call, st *fsm.State, f *fsmpb.Fleet, host, search 
 	return out, nil
 }
 
-func (c *call) siteWindow() (time.Duration, error) {
-	window, _, err := c.trafficParameters()
+func siteWindow(c *rest.Call) (time.Duration, error) {
+	window, _, err := livetraffic.WindowAndLimit(c)
 	return cmp.Or(window, traffic.MaxWindow), err
 }
 
@@ -233,32 +236,27 @@ func liveSites(st *fsm.State, answers []*trafficpb.Answer, now time.Time) func(*
 		return sitelist.Live{
 			Tenant: f.GetTenant(), Fleet: f.GetName(), State: st, Revision: rev, Now: now, StatName: revision.ClusterStatName,
 			Routes: statistics[f.GetName()], Log: logs[f.GetName()],
-			RollingOut: isRollingOut(f),
+			RollingOut: fleetstate.IsRollingOut(f),
 		}
 	}
-}
-
-// isRollingOut reports whether a fleet's latest revision is still withheld from some proxies.
-func isRollingOut(f *fsmpb.Fleet) bool {
-	return cmp.Or(f.GetProof().GetSpread(), f.GetRevision()) < f.GetRevision()
 }
 
 // gatherSites sets the fleets' live traffic with one query to each node, and names the nodes that failed.
 // A brief query omits the latencies, which are most of the nodes' work.
-func (s *Server) gatherSites(c *call, st *fsm.State, fleets []*siteFleet, brief bool) ([]wire.MissingNode, error) {
-	window, err := c.siteWindow()
+func (s *Service) gatherSites(c *rest.Call, st *fsm.State, fleets []*siteFleet, brief bool) ([]wire.MissingNode, error) {
+	window, err := siteWindow(c)
 	if err != nil || len(fleets) == 0 {
 		return nil, err
 	}
 	now := time.Now()
-	q := siteQuery(c.param("tenant"), window, brief, now)
+	q := siteQuery(c.Param("tenant"), window, brief, now)
 	routes := countRoutes(fleets)
 	for _, f := range fleets {
 		q.Fleets = append(q.Fleets, f.GetName())
-		if _, current := s.judgements.Get(f.Fleet, now); !current && hasProxies(st, f.Fleet) {
+		if _, current := s.deps.Judgements.Get(f.Fleet, now); !current && fleetstate.HasProxies(st, f.Fleet) {
 			q.WantsJudgements = true
 		}
-		for i := 0; !brief && routes <= maxNamedRoutes && i < len(f.sites); i++ {
+		for i := 0; !brief && routes <= livetraffic.MaxNamedRoutes && i < len(f.sites); i++ {
 			q.Rows.Clusters = append(q.Rows.Clusters, f.sites[i].Statistics...)
 		}
 		namesRoutes := len(q.Rows.Clusters) > 0 // otherwise the query is for all, and must stay so
@@ -269,20 +267,20 @@ func (s *Server) gatherSites(c *call, st *fsm.State, fleets []*siteFleet, brief 
 			q.Rows.Clusters = append(q.Rows.Clusters, rows...)
 		}
 	}
-	q.Rows.Clusters = sortedSet(q.Rows.Clusters)
-	if err := c.reserve(trafficRowCost * routes); err != nil {
+	q.Rows.Clusters = rest.SortedSet(q.Rows.Clusters)
+	if err := c.Reserve(livetraffic.RowCost * routes); err != nil {
 		return nil, err
 	}
-	answers, absent := s.gatherTraffic(c.ctx, q)
+	answers, absent := s.deps.Traffic.Gather(c.Ctx, q)
 	s.keepJudgements(q.Tenant, answers, now)
-	judgements := s.currentJudgements(c.ctx, st, s.troubledFleets(st, fleets))
+	judgements := s.currentJudgements(c.Ctx, st, s.troubledFleets(st, fleets))
 	live := liveSites(st, answers, now)
 	for _, f := range fleets {
 		f.live = live(f.Fleet)
 		f.live.Missing = len(absent)
-		summary := summarizeTraffic(st, f.Fleet, &f.live.Routes.Fleet, absent)
+		summary := livetraffic.Summarize(st, f.Fleet, &f.live.Routes.Fleet, absent)
 		f.live.NoMetrics, f.live.Connected = summary.Reason, summary.ConnectedProxies
-		f.live.Restart = nodeRestart(st, f.Fleet, answers, time.Now().Add(-window))
+		f.live.Restart = livetraffic.DescribeRestart(st, f.Fleet, answers, time.Now().Add(-window))
 		f.live.Judgement = judgements[f.Fleet]
 		f.live.ProxiesGone = describeGoneProxies(st, f.Fleet)
 		rollout, _ := st.Rollout(f.GetTenant(), f.GetName(), f.GetRevision())
@@ -301,10 +299,10 @@ func (s *Server) gatherSites(c *call, st *fsm.State, fleets []*siteFleet, brief 
 
 // troubledFleets returns the fleets whose last judgement would show in their rows. Only those are worth
 // another query if it is outdated.
-func (s *Server) troubledFleets(st *fsm.State, fleets []*siteFleet) (troubled []*fsmpb.Fleet) {
+func (s *Service) troubledFleets(st *fsm.State, fleets []*siteFleet) (troubled []*fsmpb.Fleet) {
 	for _, f := range fleets {
-		j, _ := s.judgements.Get(f.Fleet, time.Now())
-		if len(j.GetOutages())+len(j.GetSuspects()) > 0 && hasProxies(st, f.Fleet) {
+		j, _ := s.deps.Judgements.Get(f.Fleet, time.Now())
+		if len(j.GetOutages())+len(j.GetSuspects()) > 0 && fleetstate.HasProxies(st, f.Fleet) {
 			troubled = append(troubled, f.Fleet)
 		}
 	}
@@ -312,7 +310,7 @@ func (s *Server) troubledFleets(st *fsm.State, fleets []*siteFleet) (troubled []
 }
 
 // siteJSON adds the parts of a site that do not depend on the revision alone.
-func (s *Server) siteJSON(c *call, st *fsm.State, f *siteFleet, site *explain.Site, detailed bool) *wire.Site {
+func (s *Service) siteJSON(c *rest.Call, st *fsm.State, f *siteFleet, site *explain.Site, detailed bool) *wire.Site {
 	out := &wire.Site{
 		Host: site.Host, Fleet: f.GetName(), Source: wire.SiteFromRaw, URLs: site.URLs, Protection: site.Protection,
 		Policies:    site.Policies,
@@ -326,7 +324,7 @@ func (s *Server) siteJSON(c *call, st *fsm.State, f *siteFleet, site *explain.Si
 		out.Source = wire.SiteFromExpose
 	}
 	if out.Certificate != nil {
-		out.Certificate.RenewCommand = renewCommand(st, f.GetTenant(), out)
+		out.Certificate.RenewCommand = certificates.RenewCommand(st, f.GetTenant(), out)
 		sitelist.AddReason(&out.Traffic, failingRenewal(st, f.Fleet, site.Secrets))
 		sitelist.AddReason(&out.Traffic, failingRenewal(st, f.Fleet, f.aliasSecrets(out)))
 	}
@@ -342,14 +340,14 @@ func (s *Server) siteJSON(c *call, st *fsm.State, f *siteFleet, site *explain.Si
 		rules := f.live.Rules(site)
 		out.Rules = rules[:min(len(rules), maxSiteRules)]
 		out.MoreRules = len(rules) - len(out.Rules)
-		f.live.AddChanges(c.ctx, out, f.all, site, func(q *trafficpb.Query) []*trafficpb.Answer {
-			answers, _ := s.gatherTraffic(c.ctx, q) // like the figures, it omits the proxies of missing nodes
+		f.live.AddChanges(c.Ctx, out, f.all, site, func(q *trafficpb.Query) []*trafficpb.Answer {
+			answers, _ := s.deps.Traffic.Gather(c.Ctx, q) // like the figures, it omits the proxies of missing nodes
 			return answers
 		})
 		out.Timeline = f.live.Timeline(site)
 	}
 	if f.backend == nil {
-		f.backend = f.all.Backends(c.ctx, explainedFleet(c, st, f.GetName(), f.revision))
+		f.backend = f.all.Backends(c.Ctx, fleetstate.ExplainableFor(c, st, f.GetName(), f.revision))
 	}
 	out.Backends, out.MoreBackends = make([]wire.SiteBackend, len(clusters)), len(site.Clusters)-len(clusters)
 	for i, name := range clusters {
@@ -367,11 +365,11 @@ func siteCertificate(st *fsm.State, f *fsmpb.Fleet, secrets []string) (out *wire
 	for _, name := range secrets {
 		secret, ok := st.Secret(f.GetTenant(), name)
 		cert := fsm.FirstToExpire(secret)
-		placeholder := strings.HasPrefix(cert.GetSubject(), "CN="+standInPrefix)
+		placeholder := strings.HasPrefix(cert.GetSubject(), "CN="+explain.PlaceholderPrefix)
 		if !ok || cert == nil || placeholder || !fsm.Serves(secret, f.GetName()) {
 			return &wire.SiteCertificate{Secret: name}
 		}
-		if expires := instantJSON(cert.GetNotAfter()); out == nil || expires.Before(out.Expires) {
+		if expires := rest.Time(cert.GetNotAfter()); out == nil || expires.Before(out.Expires) {
 			days := int(math.Floor(time.Until(expires).Hours() / 24))
 			out = &wire.SiteCertificate{Secret: name, Expires: expires, DaysLeft: &days}
 		}
@@ -400,7 +398,7 @@ func failingRenewal(st *fsm.State, f *fsmpb.Fleet, secrets []string) string {
 		if !found || !fsm.Serves(&fsmpb.Secret{Fleets: st.CertificateFleets(f.GetTenant(), name)}, f.GetName()) {
 			continue
 		}
-		if cause := orderProblem(st, managed, time.Now()); cause != "" {
+		if cause := certificates.OrderProblem(st, managed, time.Now()); cause != "" {
 			return cause
 		}
 	}

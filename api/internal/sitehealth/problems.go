@@ -1,4 +1,4 @@
-package api
+package sitehealth
 
 import (
 	"context"
@@ -8,6 +8,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -34,14 +36,14 @@ func describeGoneProxies(st *fsm.State, f *fsmpb.Fleet) string {
 	if since.IsZero() {
 		return ""
 	}
-	return fmt.Sprintf(`%s (since %s); see "ecpctl proxies --fleet %s"`, proxiesGone, when(since.UnixNano()), f.GetName())
+	return fmt.Sprintf(`%s (since %s); see "ecpctl proxies --fleet %s"`, proxiesGone, rest.FormatTime(since.UnixNano()), f.GetName())
 }
 
 // servingFleets returns the included fleets that have proxies, and the problems of those that have lost them.
 func servingFleets(st *fsm.State, tenant string, include func(fleet string) bool) (serving []*fsmpb.Fleet, gone []sitelist.Problem) {
 	for f := range st.Fleets(tenant, "") {
 		name := f.GetName()
-		if include != nil && !include(name) || !hasProxies(st, f) {
+		if include != nil && !include(name) || !fleetstate.HasProxies(st, f) {
 			continue
 		}
 		if since := sitelist.ProxiesGoneSince(st, tenant, name, time.Now()); since.IsZero() {
@@ -53,9 +55,9 @@ func servingFleets(st *fsm.State, tenant string, include func(fleet string) bool
 	return serving, gone
 }
 
-// siteProblems returns the problems of a tenant's sites and stream routes. It works on any node, and sends
+// Problems returns the problems of a tenant's sites and stream routes. It works on any node, and sends
 // no probe. include may be nil.
-func (s *Server) siteProblems(ctx context.Context, st *fsm.State, tenant string, include func(fleet string) bool) sitelist.Report {
+func (s *Service) Problems(ctx context.Context, st *fsm.State, tenant string, include func(fleet string) bool) sitelist.Report {
 	fleets, gone := servingFleets(st, tenant, include)
 	report := sitelist.Report{Problems: gone}
 	var withStreams []*fsmpb.Fleet
@@ -79,11 +81,11 @@ func (s *Server) siteProblems(ctx context.Context, st *fsm.State, tenant string,
 
 // currentJudgements returns the leader's judgements. If those are outdated, as without a quorum, the node
 // continues from them itself.
-func (s *Server) currentJudgements(ctx context.Context, st *fsm.State, fleets []*fsmpb.Fleet) map[*fsmpb.Fleet]*trafficpb.Judgement {
+func (s *Service) currentJudgements(ctx context.Context, st *fsm.State, fleets []*fsmpb.Fleet) map[*fsmpb.Fleet]*trafficpb.Judgement {
 	out := map[*fsmpb.Fleet]*trafficpb.Judgement{}
 	var outdated []*watchedFleet
 	for _, f := range fleets {
-		if j, current := s.judgements.Get(f, time.Now()); current {
+		if j, current := s.deps.Judgements.Get(f, time.Now()); current {
 			out[f] = j
 		} else {
 			outdated = append(outdated, &watchedFleet{Fleet: f})
@@ -92,14 +94,14 @@ func (s *Server) currentJudgements(ctx context.Context, st *fsm.State, fleets []
 	for batch := range slices.Chunk(outdated, fleetsPerQuery) {
 		for f, live := range s.judgeFleets(ctx, st, batch) {
 			out[f.Fleet] = f.judge.Judgement()
-			s.judgements.PutInterim(f.GetTenant(), out[f.Fleet], live.Now)
+			s.deps.Judgements.PutInterim(f.GetTenant(), out[f.Fleet], live.Now)
 		}
 	}
 	return out
 }
 
 // addStreamProblems adds the failing stream routes of some fleets of one tenant.
-func (s *Server) addStreamProblems(ctx context.Context, st *fsm.State, fleets []*fsmpb.Fleet, report *sitelist.Report) {
+func (s *Service) addStreamProblems(ctx context.Context, st *fsm.State, fleets []*fsmpb.Fleet, report *sitelist.Report) {
 	current := s.judgeStreams(ctx, st, fleets, streamWindow)
 	var troubled []*fsmpb.Fleet
 	for _, f := range fleets {
@@ -125,30 +127,30 @@ func (s *Server) addStreamProblems(ctx context.Context, st *fsm.State, fleets []
 }
 
 // judgeStreams returns the stream routes of some fleets of one tenant. It omits fleets once ctx has ended.
-func (s *Server) judgeStreams(ctx context.Context, st *fsm.State, fleets []*fsmpb.Fleet, window time.Duration) map[*fsmpb.Fleet][]rankedStream {
+func (s *Service) judgeStreams(ctx context.Context, st *fsm.State, fleets []*fsmpb.Fleet, window time.Duration) map[*fsmpb.Fleet][]rankedStream {
 	q := &trafficpb.Query{Tenant: fleets[0].GetTenant(), Rows: &trafficpb.Selection{WindowMs: window.Milliseconds(), Brief: true}}
 	for _, f := range fleets {
 		q.Fleets = append(q.Fleets, f.GetName())
 	}
-	answers, absent := s.gatherTraffic(ctx, q)
+	answers, absent := s.deps.Traffic.Gather(ctx, q)
 	live := traffic.Merge(q, answers)
 	out := map[*fsmpb.Fleet][]rankedStream{}
 	for _, f := range fleets {
 		name := f.GetName()
-		list, err := s.sitesOf(ctx, st, f)
+		list, err := s.SitesOf(ctx, st, f)
 		if err != nil {
 			continue
 		}
 		rev, _ := st.Revision(q.Tenant, name, f.GetRevision())
-		found := &siteFleet{Fleet: f, all: list, backend: list.Backends(ctx, storedFleet(st, q.Tenant, name, rev))}
+		found := &siteFleet{Fleet: f, all: list, backend: list.Backends(ctx, fleetstate.Explainable(st, q.Tenant, name, rev))}
 		out[f] = rankStreams(st, found, live[name], absent, "")
 	}
 	return out
 }
 
-// probeIdleSites probes the rules without current successes, and returns the problems that siteProblems
+// ProbeIdleSites probes the rules without current successes, and returns the problems that Problems
 // lacks. Probes bypass logins, so include must admit only fleets in which the caller is an operator.
-func (s *Server) probeIdleSites(ctx context.Context, st *fsm.State, tenant string, include func(fleet string) bool) sitelist.Report {
+func (s *Service) ProbeIdleSites(ctx context.Context, st *fsm.State, tenant string, include func(fleet string) bool) sitelist.Report {
 	ctx, cancel := context.WithTimeout(ctx, idleProbeTime)
 	defer cancel()
 	fleets, _ := servingFleets(st, tenant, include)
@@ -169,9 +171,9 @@ func (s *Server) probeIdleSites(ctx context.Context, st *fsm.State, tenant strin
 	return all
 }
 
-func (s *Server) probeIdleFleet(ctx context.Context, st *fsm.State, f *fsmpb.Fleet) (report sitelist.Report) {
+func (s *Service) probeIdleFleet(ctx context.Context, st *fsm.State, f *fsmpb.Fleet) (report sitelist.Report) {
 	name := f.GetName()
-	list, err := s.sitesOf(ctx, st, f)
+	list, err := s.SitesOf(ctx, st, f)
 	if err != nil {
 		report.AddUnchecked(name, name, outOfTime)
 		return report
@@ -179,7 +181,7 @@ func (s *Server) probeIdleFleet(ctx context.Context, st *fsm.State, f *fsmpb.Fle
 	now := time.Now()
 	q := siteQuery(f.GetTenant(), traffic.MinWindow, true, now)
 	q.Fleets = []string{name}
-	answers, _ := s.gatherTraffic(ctx, q) // the sites of a missing node's proxies count as idle
+	answers, _ := s.deps.Traffic.Gather(ctx, q) // the sites of a missing node's proxies count as idle
 	live := liveSites(st, answers, now)(f)
 	live.Judgement = s.currentJudgements(ctx, st, []*fsmpb.Fleet{f})[f]
 
@@ -194,7 +196,22 @@ func (s *Server) probeIdleFleet(ctx context.Context, st *fsm.State, f *fsmpb.Fle
 	for _, result := range results {
 		probed = append(probed, result.Backends...)
 	}
-	s.shareProbe(ctx, f.GetTenant(), name, probed)
+	s.deps.Traffic.ShareProbe(ctx, f.GetTenant(), name, probed)
 	report.AddProbes(name, targets, results)
 	return report
+}
+
+// addStreamNotes adds the stream routes with many failures in the window that "ecpctl sites" shows.
+func (s *Service) addStreamNotes(ctx context.Context, st *fsm.State, fleets []*fsmpb.Fleet, report *sitelist.Report) {
+	for f, routes := range s.judgeStreams(ctx, st, fleets, traffic.MaxWindow) {
+		for _, r := range routes {
+			cause := r.notableFailures
+			if r.Traffic.Health == wire.TrafficFailing {
+				cause = r.Traffic.Reason
+			}
+			if cause != "" {
+				report.Notes = append(report.Notes, sitelist.Problem{Kind: sitelist.BackendErrors, Fleet: f.GetName(), Subject: r.Name, Cause: cause})
+			}
+		}
+	}
 }

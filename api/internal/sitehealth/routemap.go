@@ -1,10 +1,13 @@
-package api
+package sitehealth
 
 import (
 	"cmp"
 	"strconv"
 	"strings"
 
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
@@ -16,35 +19,35 @@ import (
 const maxMapTerms = 50
 
 // getRouteMap returns a page of a fleet's routes. It shows only what a viewer can also learn from the
-// fleet's resources and from explainRequest.
-func getRouteMap(s *Server, c *call, st *fsm.State) (any, error) {
-	p, err := c.page("routes")
+// fleet's resources and from the explanation of a request.
+func (s *Service) getRouteMap(c *rest.Call, st *fsm.State) (any, error) {
+	p, err := c.Page("routes")
 	if err != nil {
 		return nil, err
 	}
-	describe, err := c.flag("describe")
+	describe, err := c.QueryBool("describe")
 	if err != nil {
 		return nil, err
 	}
-	offset, err := strconv.ParseUint(cmp.Or(p.after, "0"), 10, 31)
+	offset, err := strconv.ParseUint(cmp.Or(p.After, "0"), 10, 31)
 	query := explain.MapQuery{
-		Search: c.query.Get("search"), Pin: c.query.Get("pin"), First: c.query["first"], Offset: int(offset), Limit: p.limit,
-		Host: names.Site(c.query.Get("host")), Describe: describe,
+		Search: c.Query.Get("search"), Pin: c.Query.Get("pin"), First: c.Query["first"], Offset: int(offset), Limit: p.Limit,
+		Host: names.Site(c.Query.Get("host")), Describe: describe,
 	}
 	switch {
 	case err != nil:
-		return nil, refuse(wire.CodeInvalidCursor, "the pagination cursor is not valid; use a cursor from a previous page of the route map")
+		return nil, problem.New(wire.CodeInvalidCursor, "the pagination cursor is not valid; use a cursor from a previous page of the route map")
 	case len(strings.Fields(query.Search)) > maxMapTerms:
-		return nil, refuseParameter("search", "must have at most %d words", maxMapTerms)
+		return nil, problem.InvalidParameter("search", "must have at most %d words", maxMapTerms)
 	case len(query.First) > maxMapTerms:
-		return nil, refuseParameter("first", "must be given at most %d times", maxMapTerms)
+		return nil, problem.InvalidParameter("first", "must be given at most %d times", maxMapTerms)
 	}
-	rev, err := s.queriedRevision(c, st)
+	rev, err := s.deps.Fleets.QueriedRevision(c, st)
 	if err != nil {
 		return nil, err
 	}
-	out, err := explain.Map(c.ctx, explainedFleet(c, st, c.param("fleet"), rev), query)
-	if err == nil && c.query.Has("window") {
+	out, err := explain.Map(c.Ctx, fleetstate.ExplainableFor(c, st, c.Param("fleet"), rev), query)
+	if err == nil && c.Query.Has("window") {
 		err = s.addRouteTraffic(c, st, &out)
 	}
 	end := query.Offset
@@ -54,18 +57,18 @@ func getRouteMap(s *Server, c *call, st *fsm.State) (any, error) {
 		}
 	}
 	if end < out.Routes {
-		out.Next = p.next(strconv.Itoa(end))
+		out.Next = p.Cursor(strconv.Itoa(end))
 	}
 	return out, err
 }
 
 // addRouteTraffic adds the figures of each route that has statistics.
-func (s *Server) addRouteTraffic(c *call, st *fsm.State, out *wire.RouteMap) error {
-	fleet, err := fleetOf(c, st)
+func (s *Service) addRouteTraffic(c *rest.Call, st *fsm.State, out *wire.RouteMap) error {
+	fleet, err := rest.FleetOf(c, st)
 	if err != nil {
 		return err
 	}
-	f, err := s.findSites(c, st, fleet, c.query.Get("host"), "")
+	f, err := s.findSites(c, st, fleet, c.Query.Get("host"), "")
 	if err != nil {
 		return err
 	}
@@ -74,7 +77,7 @@ func (s *Server) addRouteTraffic(c *call, st *fsm.State, out *wire.RouteMap) err
 	}
 	for _, l := range out.Listeners {
 		for _, h := range l.Hosts {
-			site := f.all.Find(names.Site(cmp.Or(c.query.Get("host"), h.Hostnames[0])))
+			site := f.all.Find(names.Site(cmp.Or(c.Query.Get("host"), h.Hostnames[0])))
 			for i, route := range h.Routes {
 				if route.Metrics != nil && site != nil {
 					h.Routes[i].Traffic = new(f.live.Rule(site[0], route.Name, route.Metrics))

@@ -1,4 +1,4 @@
-package api
+package sitehealth
 
 import (
 	"cmp"
@@ -7,6 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
+	"github.com/org/envoy-control-plane/api/internal/livetraffic"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -31,23 +34,23 @@ type rankedStream struct {
 }
 
 // listStreamRoutes is the counterpart of listSites for the routes that do not speak HTTP.
-func listStreamRoutes(s *Server, c *call, st *fsm.State) (any, error) {
-	t, err := tenantOf(c, st)
+func (s *Service) listStreamRoutes(c *rest.Call, st *fsm.State) (any, error) {
+	t, err := rest.TenantOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	p, err := c.page("stream-routes")
+	p, err := c.Page("stream-routes")
 	if err != nil {
 		return nil, err
 	}
-	window, err := c.siteWindow()
+	window, err := siteWindow(c)
 	if err != nil {
 		return nil, err
 	}
 	q := &trafficpb.Query{Tenant: t.GetName(), Rows: &trafficpb.Selection{WindowMs: window.Milliseconds(), Brief: true}}
 	var fleets []*siteFleet
 	for f := range st.Fleets(t.GetName(), "") {
-		if !c.has(f.GetName()) || cmp.Or(c.query.Get("fleet"), f.GetName()) != f.GetName() {
+		if !c.HasRole(f.GetName()) || cmp.Or(c.Query.Get("fleet"), f.GetName()) != f.GetName() {
 			continue
 		}
 		found, err := s.findSites(c, st, f, "", "")
@@ -63,19 +66,19 @@ func listStreamRoutes(s *Server, c *call, st *fsm.State) (any, error) {
 	if len(fleets) == 0 {
 		return out, nil
 	}
-	answers, absent, err := s.gatherRows(c, q)
+	answers, absent, err := s.deps.Traffic.GatherRows(c, q)
 	if err != nil {
 		return nil, err
 	}
 	live := traffic.Merge(q, answers)
 	var all []rankedStream
 	for _, f := range fleets {
-		f.backend = f.all.Backends(c.ctx, explainedFleet(c, st, f.GetName(), f.revision))
-		all = append(all, rankStreams(st, f, live[f.GetName()], absent, c.query.Get("search"))...)
+		f.backend = f.all.Backends(c.Ctx, fleetstate.ExplainableFor(c, st, f.GetName(), f.revision))
+		all = append(all, rankStreams(st, f, live[f.GetName()], absent, c.Query.Get("search"))...)
 	}
 	slices.SortFunc(all, func(a, b rankedStream) int { return cmp.Compare(a.key, b.key) })
 	key := func(r rankedStream) string { return r.key }
-	rows, next := take(p, slices.Values(all), key, func(r rankedStream) bool { return r.key > p.after })
+	rows, next := rest.TakePage(p, slices.Values(all), key, func(r rankedStream) bool { return r.key > p.After })
 	for _, r := range rows {
 		out.Items = append(out.Items, r.StreamRoute)
 	}
@@ -88,8 +91,8 @@ func listStreamRoutes(s *Server, c *call, st *fsm.State) (any, error) {
 // rankStreams describes the stream routes of a fleet that match the search.
 func rankStreams(st *fsm.State, f *siteFleet, live traffic.Fleet, absent []wire.MissingNode, search string) (out []rankedStream) {
 	worstFirst := []string{wire.TrafficFailing, wire.TrafficDegraded, wire.TrafficNoData, wire.TrafficHealthy, wire.TrafficIdle}
-	nameClusters(st, f.Fleet, &live)
-	summary := summarizeTraffic(st, f.Fleet, &live, absent)
+	livetraffic.NameClusters(st, f.Fleet, &live)
+	summary := livetraffic.Summarize(st, f.Fleet, &live, absent)
 	summary.Reason = cmp.Or(describeGoneProxies(st, f.Fleet), summary.Reason)
 	judge := sitelist.NewStreams(f.all.Streams, &live, summary, len(absent) > 0)
 	listeners := sitelist.RejectedListenersOf(st, f.Fleet)
@@ -143,5 +146,5 @@ func streamMatches(stream *explain.Stream, search string) bool {
 
 // firstOf returns up to limit items, and counts the rest.
 func firstOf[T any](all []T, limit int) (first []T, more int) {
-	return firstMatches(all, limit, func(T) bool { return true })
+	return rest.FirstMatches(all, limit, func(T) bool { return true })
 }

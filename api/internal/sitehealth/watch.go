@@ -1,4 +1,4 @@
-package api
+package sitehealth
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
+	"github.com/org/envoy-control-plane/api/internal/livetraffic"
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -18,7 +20,6 @@ import (
 	"github.com/org/envoy-control-plane/internal/peerwait"
 	"github.com/org/envoy-control-plane/internal/probe/preflight"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
-	"github.com/org/envoy-control-plane/internal/revision/impact"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
@@ -52,8 +53,8 @@ type watchedFleet struct {
 
 // siteWatch is the work of one leader.
 type siteWatch struct {
-	server *Server
-	fleets []*watchedFleet
+	service *Service
+	fleets  []*watchedFleet
 	// Probes and publications run in the background, so that a slow backend or node delays no judgement.
 	probes     errgroup.Group
 	publishing sync.WaitGroup
@@ -61,13 +62,13 @@ type siteWatch struct {
 
 // WatchSites judges the sites until ctx ends. It probes those with failed requests, and gives the results
 // to all nodes and to the metrics. Only the leader should run it.
-func (s *Server) WatchSites(ctx context.Context) {
+func (s *Service) WatchSites(ctx context.Context) {
 	defer s.failingSites.fleets.Store(nil)
-	w := &siteWatch{server: s}
+	w := &siteWatch{service: s}
 	w.probes.SetLimit(parallelProbes)
 	for {
 		began := time.Now()
-		round := peerwait.WithRenewable(ctx, peerSilence)
+		round := peerwait.WithRenewable(ctx, livetraffic.PeerSilence)
 		w.judgeAll(round)
 		busy := time.Since(began) - peerwait.From(round).Spent() // waiting for a hung node is no work
 		s.failingSites.set(w.fleets)
@@ -82,36 +83,18 @@ func (s *Server) WatchSites(ctx context.Context) {
 	}
 }
 
-// AddComparison records a comparison that the site check has made, so that reading a site's recent
-// changes need not repeat it.
-func (s *Server) AddComparison(before, after *fsm.Revision, diff impact.Diff) {
-	s.sites.AddComparison(before, after, diff)
-}
-
-// ExchangeJudgements answers the part of another node's query that concerns the results of WatchSites.
-func (s *Server) ExchangeJudgements(q *trafficpb.Query) []*trafficpb.JudgementCopy {
-	return s.judgements.Answer(q, time.Now())
-}
-
 // keepJudgements keeps the newest of the copies that the nodes have returned.
-func (s *Server) keepJudgements(tenant string, answers []*trafficpb.Answer, asked time.Time) {
+func (s *Service) keepJudgements(tenant string, answers []*trafficpb.Answer, asked time.Time) {
 	for _, a := range answers {
 		for _, c := range a.GetJudgements() {
-			s.judgements.Put(tenant, c.Judgement, asked.Add(-time.Duration(c.AgeMs)*time.Millisecond))
+			s.deps.Judgements.Put(tenant, c.Judgement, asked.Add(-time.Duration(c.AgeMs)*time.Millisecond))
 		}
 	}
 }
 
-func hasProxies(st *fsm.State, f *fsmpb.Fleet) bool {
-	for range st.ProxiesOf(f.GetTenant(), f.GetName()) {
-		return true
-	}
-	return false
-}
-
 // judgeAll judges the fleets that have proxies. The others serve nobody, and cost one lookup each.
 func (w *siteWatch) judgeAll(ctx context.Context) {
-	st, known := w.server.deps.Cluster.State(), map[[2]string]*watchedFleet{}
+	st, known := w.service.node.State(), map[[2]string]*watchedFleet{}
 	for _, f := range w.fleets {
 		known[[2]string{f.GetTenant(), f.GetName()}] = f
 	}
@@ -121,7 +104,7 @@ func (w *siteWatch) judgeAll(ctx context.Context) {
 	for t := range st.Tenants("") {
 		first := len(w.fleets)
 		for f := range st.Fleets(t.GetName(), "") {
-			if !hasProxies(st, f) {
+			if !fleetstate.HasProxies(st, f) {
 				continue
 			}
 			watched := known[[2]string{t.GetName(), f.GetName()}]
@@ -149,22 +132,22 @@ func (w *siteWatch) advance(ctx context.Context, st *fsm.State, fleets []*watche
 	}
 	q := &trafficpb.Query{Tenant: fleets[0].GetTenant()}
 	background := peerwait.Without(ctx)
-	for f, live := range w.server.judgeFleets(ctx, st, fleets) {
+	for f, live := range w.service.judgeFleets(ctx, st, fleets) {
 		w.startProbe(background, f, live)
 		j := f.judge.Judgement()
-		w.server.judgements.Put(q.Tenant, j, time.Now())
+		w.service.deps.Judgements.Put(q.Tenant, j, time.Now())
 		if live.Now.Sub(f.publishedAt) >= sitelist.RepublishInterval || !proto.Equal(j, f.published) {
 			f.published, f.publishedAt = j, live.Now
 			q.Judgements = append(q.Judgements, j)
 		}
 	}
 	if len(q.Judgements) > 0 {
-		w.publishing.Go(func() { w.server.gatherTraffic(background, q) })
+		w.publishing.Go(func() { w.service.deps.Traffic.Gather(background, q) })
 	}
 }
 
 func (w *siteWatch) startProbe(ctx context.Context, f *watchedFleet, live *sitelist.Live) {
-	sender := w.server.deps.Probes
+	sender := w.service.deps.Probes
 	if sender == nil {
 		return
 	}
@@ -184,20 +167,20 @@ func (w *siteWatch) startProbe(ctx context.Context, f *watchedFleet, live *sitel
 
 // judgeFleets updates the judges of some fleets of one tenant with one query to each node, and returns
 // the fleets' traffic. It returns nil if ctx has ended.
-func (s *Server) judgeFleets(ctx context.Context, st *fsm.State, fleets []*watchedFleet) map[*watchedFleet]*sitelist.Live {
+func (s *Service) judgeFleets(ctx context.Context, st *fsm.State, fleets []*watchedFleet) map[*watchedFleet]*sitelist.Live {
 	now := time.Now()
 	q := siteQuery(fleets[0].GetTenant(), traffic.MaxWindow, true, now)
 	q.Watches = map[string]*trafficpb.Watch{}
 	lists := map[*watchedFleet]*sitelist.List{}
 	for _, f := range fleets {
-		list, err := s.sitesOf(ctx, st, f.Fleet)
+		list, err := s.SitesOf(ctx, st, f.Fleet)
 		if err != nil {
 			return nil
 		}
 		lists[f] = list
 		if len(list.Sites) > 0 {
 			q.Fleets = append(q.Fleets, f.GetName())
-			last, _ := s.judgements.Get(f.Fleet, now)
+			last, _ := s.deps.Judgements.Get(f.Fleet, now)
 			q.Watches[f.GetName()] = &trafficpb.Watch{Clusters: last.GetWatch().GetClusters()}
 			q.WantsJudgements = q.WantsJudgements || f.judge == nil
 		}
@@ -205,7 +188,7 @@ func (s *Server) judgeFleets(ctx context.Context, st *fsm.State, fleets []*watch
 	var answers []*trafficpb.Answer
 	var absent []wire.MissingNode
 	if len(q.Fleets) > 0 {
-		answers, absent = s.gatherTraffic(ctx, q)
+		answers, absent = s.deps.Traffic.Gather(ctx, q)
 	}
 	if ctx.Err() != nil {
 		return nil
@@ -215,7 +198,7 @@ func (s *Server) judgeFleets(ctx context.Context, st *fsm.State, fleets []*watch
 	out := map[*watchedFleet]*sitelist.Live{}
 	for f, list := range lists {
 		if f.judge == nil {
-			inherited, _ := s.judgements.Get(f.Fleet, now)
+			inherited, _ := s.deps.Judgements.Get(f.Fleet, now)
 			f.judge = sitelist.NewJudge(inherited)
 		}
 		if len(list.Sites) > 0 && f.listenersIndex != st.Index() {
@@ -224,17 +207,17 @@ func (s *Server) judgeFleets(ctx context.Context, st *fsm.State, fleets []*watch
 		live := liveOf(f.Fleet)
 		live.Missing = len(absent)
 		live.Listeners = f.listeners
-		f.judge.RecordBackends(s.judgements.TakeProbed(&live))
+		f.judge.RecordBackends(s.deps.Judgements.TakeProbed(&live))
 		f.judge.Update(&live, f.Fleet, list.SiteList)
 		out[f] = &live
 	}
 	return out
 }
 
-// sitesOf returns the sites of a fleet's latest revision. An error means that ctx has ended.
-func (s *Server) sitesOf(ctx context.Context, st *fsm.State, f *fsmpb.Fleet) (*sitelist.List, error) {
+// SitesOf returns the sites of a fleet's latest revision. An error means that ctx has ended.
+func (s *Service) SitesOf(ctx context.Context, st *fsm.State, f *fsmpb.Fleet) (*sitelist.List, error) {
 	rev, _ := st.Revision(f.GetTenant(), f.GetName(), f.GetRevision())
-	return s.sites.Get(ctx, f.GetTenant(), f.GetName(), explain.Fleet{
+	return s.deps.SiteLists.Get(ctx, f.GetTenant(), f.GetName(), explain.Fleet{
 		Revision: rev, Endpoints: func(string) []byte { return nil }, HasSecret: func(string) bool { return true }, // no list depends on them
 	})
 }

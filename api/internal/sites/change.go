@@ -1,4 +1,4 @@
-package api
+package sites
 
 import (
 	"cmp"
@@ -8,8 +8,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/org/envoy-control-plane/api/internal/certificates"
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
+	"github.com/org/envoy-control-plane/api/internal/pipeline"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/review"
+	"github.com/org/envoy-control-plane/api/internal/seal"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -33,13 +39,13 @@ type siteChange struct {
 // errNoSite ends the deletion of a site that does not exist.
 var errNoSite = errors.New("the site has no documents")
 
-func (s *Server) patchSite(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) patchSite(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
-		return nil, withoutText(err)
+		return nil, rest.RedactSyntaxError(err)
 	}
 	var in wire.SitePatch
-	d := decodeBody(raw, &in)
+	d := rest.DecodeBody(raw, &in)
 	for _, field := range []struct {
 		name  string
 		empty bool
@@ -62,17 +68,17 @@ func (s *Server) patchSite(c *call) (*answer, error) {
 	if in.TLS != nil && *in.TLS == (wire.SiteTLS{}) && d.Present("tls.mode") {
 		in.Reset = append(in.Reset, "tls")
 	}
-	d.resetOptions(raw, &in)
+	resetOptions(d, raw, &in)
 	if len(d.Errors) == 0 {
 		errs := site.Normalize(&in)
 		d.Errors = errs[:min(len(errs), decode.MaxErrors)]
 	}
-	d.email(in.Email)
+	certificates.CheckEmail(d, in.Email)
 	if in.TLS != nil {
-		d.issuerName("tls.issuer", in.TLS.Issuer)
+		checkIssuerName(d, "tls.issuer", in.TLS.Issuer)
 	}
-	if in.BasicAuth+in.OIDCClientSecret != "" && s.deps.Secrets != nil { // see putSecret
-		if raw, err = s.keyedSum(raw); err != nil {
+	if in.BasicAuth+in.OIDCClientSecret != "" && s.deps.Sealer != nil { // see seal.BodyDigest
+		if raw, err = seal.BodyDigest(s.deps.Sealer, raw); err != nil {
 			return nil, err
 		}
 	}
@@ -81,7 +87,7 @@ func (s *Server) patchSite(c *call) (*answer, error) {
 
 // resetOptions records the options that a patch removes. It refuses an empty value, which may be a
 // script's unset variable, and would open the site.
-func (d decoder) resetOptions(raw []byte, in *wire.SitePatch) {
+func resetOptions(d *decode.Decoder, raw []byte, in *wire.SitePatch) {
 	var fields map[string]any
 	_ = json.Unmarshal(raw, &fields) // anything but an object has no fields
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(site.OptionFields()))) {
@@ -94,19 +100,19 @@ func (d decoder) resetOptions(raw []byte, in *wire.SitePatch) {
 	}
 }
 
-func (s *Server) deleteSite(c *call) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) deleteSite(c *rest.Call) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
 		return nil, err
 	}
 	var in wire.SiteChangeOptions
-	d := decodeBody(raw, &in)
+	d := rest.DecodeBody(raw, &in)
 	return s.changeSite(c, raw, d, nil, in)
 }
 
 // changeSite applies a patch, or deletes the site if that is nil. d has decoded the body.
-func (s *Server) changeSite(c *call, raw []byte, d decoder, patch *wire.SitePatch, o wire.SiteChangeOptions) (*answer, error) {
-	dry, err := c.flag("dry_run")
+func (s *Service) changeSite(c *rest.Call, raw []byte, d *decode.Decoder, patch *wire.SitePatch, o wire.SiteChangeOptions) (*rest.Response, error) {
+	dry, err := c.QueryBool("dry_run")
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +122,7 @@ func (s *Server) changeSite(c *call, raw []byte, d decoder, patch *wire.SitePatc
 	}
 	x := &siteChange{Change: &change, siteWrite: w}
 	x.Patch = patch
-	if x.Host, err = site.ParseHost(c.param("host")); err != nil {
+	if x.Host, err = site.ParseHost(c.Param("host")); err != nil {
 		d.Fail(wire.CodeInvalidName, site.PathHost, "%v", err)
 	}
 	set := wire.ChangeSet{
@@ -127,24 +133,24 @@ func (s *Server) changeSite(c *call, raw []byte, d decoder, patch *wire.SitePatc
 		set.OIDCProviders = patch.OIDCProviders
 	}
 	// Removing the last site empties the fleet, as requested.
-	command := &fsmpb.ChangeFleet{Tenant: x.bundle.tenant, Fleet: x.Fleet, Force: x.Force || patch == nil}
-	ch := s.changeSet(c.ctx, d, &changeSetBody{ChangeSet: set}, command)
+	command := &fsmpb.ChangeFleet{Tenant: x.bundle.Tenant, Fleet: x.Fleet, Force: x.Force || patch == nil}
+	ch := s.deps.Pipeline.ConvertChangeSet(c.Ctx, d, &pipeline.ChangeSetBody{ChangeSet: set}, command)
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	ch.create, ch.prepare, ch.verify, x.bundle.change = x.bundle.create, x.prepare, x.checkTakeover, ch
-	ch.named.Patch = patch
+	ch.Create, ch.Prepare, ch.Verify, x.bundle.Change = x.bundle.Create, x.prepare, x.checkTakeover, ch
+	ch.Named.Patch = patch
 	if err := x.run(raw); err != nil {
 		return nil, x.problem(err)
 	}
-	return &answer{body: x.Result}, nil
+	return &rest.Response{Body: x.Result}, nil
 }
 
 // run makes the change and the certificate steps around it. Each is a command of its own, and only
 // the change has the Idempotency-Key: the others read the state to find out what remains to be done.
 func (x *siteChange) run(raw []byte) error {
 	s, c := x.s, x.c
-	st, err := s.confirmed(c.ctx)
+	st, err := s.node.ConfirmedState(c.Ctx)
 	if err != nil {
 		return err
 	}
@@ -156,32 +162,32 @@ func (x *siteChange) run(raw []byte) error {
 	if err != nil && !errors.Is(err, errNoSite) {
 		return err
 	}
-	replayed, before := c.replayed, st
+	replayed, before := c.Replayed, st
 	if o != nil {
-		x.Result.FleetCreated = o.result.GetCreated()
+		x.Result.FleetCreated = o.Result.GetCreated()
 		if x.Result.Change, st, err = x.changed(o); err != nil {
 			return err
 		}
 	}
 	if replayed {
 		rev, _ := st.Revision(x.Result.Tenant, x.Fleet, x.Result.Change.Revision)
-		x.Result.Spec, x.Result.URL = site.Read(x.Host, documentLookup(rev), x.Managed), site.URL(x.Host, documentLookup(rev))
+		x.Result.Spec, x.Result.URL = site.Read(x.Host, fleetstate.Documents(rev), x.Managed), site.URL(x.Host, fleetstate.Documents(rev))
 		if x.Patch != nil && x.Patch.BasicAuthUser != nil {
 			x.Result.Notices = append(x.Result.Notices, wire.FieldError{Path: "basic_auth_user", Detail: "the request was repeated, and only " +
 				"its first response had the new passwords; to generate another one, remove the user and add them again"})
 		}
 	} else {
 		x.plan.Describe()
-		x.Result.Previous = s.withUsers(x.Result.Previous, before, x.planned, x.Host, documentLookup(x.planned))
+		x.Result.Previous = s.deps.Secrets.WithUsers(x.Result.Previous, before, x.planned, x.Host, fleetstate.Documents(x.planned))
 	}
 	x.describeUsers(st)
 	x.Result.Previous = site.ForLevel(x.Result.Previous, st.FeatureLevel())
 	x.Result.Spec = site.ForLevel(x.Result.Spec, st.FeatureLevel())
-	if row, ok := st.Certificate(x.Result.Tenant, x.Host); ok && site.IsAutomatic(x.Result.Spec) && c.mayUseCertificate(st, row) {
-		x.Result.Certificate = new(certificateJSON(st, row))
+	if row, ok := st.Certificate(x.Result.Tenant, x.Host); ok && site.IsAutomatic(x.Result.Spec) && certificates.MayUse(c, st, row) {
+		x.Result.Certificate = new(certificates.CertificateJSON(st, row))
 	}
 	x.release()
-	c.replayed = replayed
+	c.Replayed = replayed
 	return nil
 }
 
@@ -194,17 +200,17 @@ func (x *siteChange) describeUsers(st *fsm.State) {
 		x.Result.Spec.BasicAuthUser = x.users
 	case !slices.Contains(x.Patch.Reset, "basic_auth") && !slices.Contains(x.Patch.Reset, "basic_auth_user"):
 		rev, _ := st.Revision(x.Result.Tenant, x.Fleet, 0)
-		x.Result.Spec = x.s.withUsers(x.Result.Spec, st, rev, x.Host, documentLookup(rev))
+		x.Result.Spec = x.s.deps.Secrets.WithUsers(x.Result.Spec, st, rev, x.Host, fleetstate.Documents(rev))
 	}
 }
 
 // write orders the certificate and proposes the change.
-func (x *siteChange) write(st *fsm.State, raw []byte) (*outcome, error) {
-	c, ch := x.c, x.bundle.change
-	if err := cmp.Or(ch.checkFleet(c, st), x.prepare(st)); err != nil {
+func (x *siteChange) write(st *fsm.State, raw []byte) (*pipeline.Outcome, error) {
+	c, ch := x.c, x.bundle.Change
+	if err := cmp.Or(ch.CheckFleet(c, st), x.prepare(st)); err != nil {
 		return nil, err
 	}
-	if err := x.plan.CheckReferences(c.ctx, x.tenant); err != nil {
+	if err := x.plan.CheckReferences(c.Ctx, x.tenant); err != nil {
 		return nil, err
 	}
 	recordCredentials, err := x.addCredentials(st)
@@ -218,7 +224,7 @@ func (x *siteChange) write(st *fsm.State, raw []byte) (*outcome, error) {
 	x.planHandover(st)
 	plan := x.plan // a translation may replace it
 	o, err := x.submit(raw, kind, plan.OrderedSecrets(), func() error { return x.orderCertificate(plan) })
-	if err == nil && !c.replayed { // a concurrent attempt has stored other passwords
+	if err == nil && !c.Replayed { // a concurrent attempt has stored other passwords
 		recordCredentials()
 	}
 	return o, err
@@ -241,7 +247,7 @@ func (x *siteChange) prepare(st *fsm.State) (err error) {
 }
 
 func (x *siteChange) checkTakeover() error {
-	if t := x.bundle.change.plan; t != nil {
+	if t := x.bundle.Change.Plan; t != nil {
 		return x.plan.CheckTakeover(slices.Concat(t.Warnings, t.Notices))
 	}
 	return nil
@@ -252,17 +258,17 @@ func (x *siteChange) release() {
 	if x.keepCertificate {
 		return
 	}
-	if err := x.ReleaseCertificate(x.c.ctx, x.tenant); err != nil {
+	if err := x.ReleaseCertificate(x.c.Ctx, x.tenant); err != nil {
 		x.Result.Notices = append(x.Result.Notices, wire.FieldError{Path: "tls", Detail: fmt.Sprintf(
 			"certificate %s may still be renewed (%s); repeat the request, or run: ecpctl certificates delete %s",
-			x.Host, problemOf(err).Detail, wire.ShellWord(x.Host))})
+			x.Host, problem.From(err).Detail, wire.ShellWord(x.Host))})
 	}
 }
 
 // problem returns the problem for a failed change. It lists the certificate steps that have already
 // been written under [site.PathActions].
 func (x *siteChange) problem(err error) error {
-	p := *problemOf(err)
+	p := *problem.From(err)
 	if e, ok := errors.AsType[*site.Error](err); ok {
 		p = *siteProblem(wire.FieldError(*e))
 	} else if p.Code == wire.CodeInternal {

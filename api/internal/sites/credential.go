@@ -1,4 +1,4 @@
-package api
+package sites
 
 import (
 	"bytes"
@@ -9,6 +9,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/seal"
+	"github.com/org/envoy-control-plane/api/internal/secrets"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -23,15 +26,15 @@ func (x *siteChange) addCredentials(st *fsm.State) (record func(), err error) {
 	var passwords map[string]string
 	outcome := map[bool]string{true: "would be "}[x.DryRun]
 	for _, c := range x.plan.Credentials {
-		if x.s.deps.Secrets == nil {
-			return nil, errSecretsDisabled()
+		if x.s.deps.Sealer == nil {
+			return nil, seal.DisabledError()
 		}
 		old, exists := st.Secret(x.Result.Tenant, c.Secret)
 		if exists && !slices.Equal(old.GetFleets(), []string{x.Fleet}) && !x.Force {
 			return nil, &site.Error{Code: wire.CodeSecretTaken, Path: c.Field, Detail: fmt.Sprintf(
 				"the secret %s would be replaced, but it is not restricted to fleet %s; use force to replace it", c.Secret, x.Fleet)}
 		}
-		if exists && c.Value != "" && !x.c.asWriter().has(x.Fleet) { // a comparison would confirm a viewer's guess
+		if exists && c.Value != "" && !x.c.AsOperator().HasRole(x.Fleet) { // a comparison would confirm a viewer's guess
 			x.Result.Notices = append(x.Result.Notices, wire.FieldError{Path: c.Field, Detail: fmt.Sprintf(
 				"the secret %s was not compared, because that needs the operator role", c.Secret)})
 			continue
@@ -39,7 +42,7 @@ func (x *siteChange) addCredentials(st *fsm.State) (record func(), err error) {
 		if c.Key == credentials.PasswordsKey {
 			var before []credentials.User
 			if c.InUse {
-				if before, err = x.s.usersIn(old, x.Fleet); err != nil && c.Value == "" {
+				if before, err = x.s.deps.Secrets.UsersIn(old, x.Fleet); err != nil && c.Value == "" {
 					return nil, err
 				}
 			}
@@ -47,8 +50,8 @@ func (x *siteChange) addCredentials(st *fsm.State) (record func(), err error) {
 			if c.Value == "" {
 				users, passwords = site.SetUsers(before, x.Patch.BasicAuthUser)
 			}
-			c.Value, x.users = string(credentials.FormatUsers(users)), userNames(users)
-			removed := slices.DeleteFunc(userNames(before), func(name string) bool {
+			c.Value, x.users = string(credentials.FormatUsers(users)), secrets.UserNames(users)
+			removed := slices.DeleteFunc(secrets.UserNames(before), func(name string) bool {
 				_, kept := slices.BinarySearch(x.users, name)
 				return kept
 			})
@@ -76,64 +79,21 @@ func (x *siteChange) addCredentials(st *fsm.State) (record func(), err error) {
 // addSecret adds a credential to the batch, as a secret that only the fleet may use. old may be nil.
 func (x *siteChange) addSecret(c site.Credential, old *fsmpb.Secret) (*fsmpb.PutSecret, error) {
 	raw := credentials.Secret(c.Secret, map[string][]byte{c.Key: []byte(c.Value)})
-	errs, err := x.s.addSecret(x.c, x.bundle, c.Secret, raw, true)
+	errs, err := x.s.deps.Changes.AddSecret(x.c, x.bundle, c.Secret, raw, true)
 	for i := range errs {
 		errs[i].Path, errs[i].Code = c.Field, wire.CodeInvalid
 	}
 	if errs != nil {
-		return nil, refuseAll(errs)
+		return nil, problem.InvalidBody(errs)
 	}
-	if err = cmp.Or(x.c.ctx.Err(), err); err != nil {
+	if err = cmp.Or(x.c.Ctx.Err(), err); err != nil {
 		return nil, err
 	}
-	command, ch := x.bundle.secrets[len(x.bundle.secrets)-1].command, x.bundle.change
+	command, ch := x.bundle.LastSecret(), x.bundle.Change
 	// The version keeps a concurrent change from restoring a password that has just been revoked.
 	command.KeepFleets, command.Fleets, command.ExpectVersion = false, []string{x.Fleet}, old.GetVersion()
-	ch.request.Secrets, ch.lint.With.Secrets = append(ch.request.Secrets, command), append(ch.lint.With.Secrets, c.Secret)
+	ch.Request.Secrets, ch.Lint.With.Secrets = append(ch.Request.Secrets, command), append(ch.Lint.With.Secrets, c.Secret)
 	return command, nil
-}
-
-// usersIn returns the users in a secret. There are none if the secret is nil,
-// or if the fleet may not use it.
-func (s *Server) usersIn(x *fsmpb.Secret, fleet string) ([]credentials.User, error) {
-	if x == nil || s.deps.Secrets == nil || !fsm.Serves(x, fleet) {
-		return nil, nil
-	}
-	var file []byte
-	plain, err := s.deps.Secrets.Open(x.GetTenant(), x.GetName(), x.GetKeyId(), x.GetSealed())
-	if err == nil {
-		file, err = passwordFile(plain)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the users in secret %s: %w", x.GetName(), err)
-	}
-	users, _ := credentials.ParseUsers(file) // proxies get only these
-	return users, nil
-}
-
-func userNames(users []credentials.User) (names []string) {
-	for _, u := range users {
-		names = append(names, u.Name)
-	}
-	slices.Sort(names)
-	return names
-}
-
-// withUsers returns a site's spec, which may be nil, with the names of its users. They change without
-// a revision, so they cannot be cached with the rest.
-func (s *Server) withUsers(spec *wire.SiteSpec, st *fsm.State, rev *fsm.Revision, host string, documents site.Lookup) *wire.SiteSpec {
-	if spec == nil || rev == nil {
-		return spec
-	}
-	fleet := rev.Info.GetFleet()
-	x, exists := st.Secret(rev.Info.GetTenant(), site.UsersSecret(host, fleet, documents))
-	if !exists {
-		return spec
-	}
-	users, _ := s.usersIn(x, fleet) // nobody can sign in with an unreadable secret
-	spec = new(*spec)
-	spec.BasicAuthUser = userNames(users)
-	return spec
 }
 
 // knownKeys returns the jwks_uri of each OIDC issuer that a revision, which may be nil, has recorded.

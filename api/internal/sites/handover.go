@@ -1,4 +1,4 @@
-package api
+package sites
 
 import (
 	"cmp"
@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
+	"github.com/org/envoy-control-plane/api/internal/secrets"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -50,7 +52,7 @@ func (x *siteChange) orderCertificate(plan *site.Plan) error {
 					"keep that secret, or use force, which makes clients fail until the certificate is issued", host, planned.source.Name)}
 		}
 	}
-	if err := plan.OrderCertificate(x.c.ctx, h); err != nil {
+	if err := plan.OrderCertificate(x.c.Ctx, h); err != nil {
 		return err
 	}
 	for _, host := range plan.OrderedSecrets() { // a certificate may have been ordered earlier
@@ -63,15 +65,15 @@ func (x *siteChange) orderCertificate(plan *site.Plan) error {
 
 // planHandover plans the copies, and tells the review which names lose a valid certificate nevertheless.
 func (x *siteChange) planHandover(st *fsm.State) {
-	if x.s.deps.Secrets == nil {
+	if x.s.deps.Sealer == nil {
 		return
 	}
 	x.copies = map[string]secretCopy{}
 	for _, host := range x.plan.OrderedSecrets() {
 		x.copies[host] = x.planCopy(st, host)
 		stored, _ := st.Secret(x.Result.Tenant, host)
-		if x.copies[host].wouldSpreadKey() || x.s.mustWithdrawCopy(st, stored, []string{x.Fleet}) {
-			x.bundle.change.placeholders = append(x.bundle.change.placeholders, host)
+		if x.copies[host].wouldSpreadKey() || x.s.deps.Secrets.MustWithdrawCopy(st, stored, []string{x.Fleet}) {
+			x.bundle.Change.Placeholders = append(x.bundle.Change.Placeholders, host)
 		}
 	}
 }
@@ -92,7 +94,7 @@ func (x *siteChange) planCopy(st *fsm.State, host string) secretCopy {
 	if usable(host, cmp.Or(cmp.Or(planned.fleets...), x.Fleet)) {
 		return planned
 	}
-	old := site.Read(x.Host, documentLookup(x.planned), x.Managed)
+	old := site.Read(x.Host, fleetstate.Documents(x.planned), x.Managed)
 	if old != nil && old.TLS != nil && usable(old.TLS.Secret, x.Fleet) {
 		planned.source, _ = st.Secret(tenant, old.TLS.Secret)
 		planned.isOwn = true
@@ -100,7 +102,7 @@ func (x *siteChange) planCopy(st *fsm.State, host string) secretCopy {
 	}
 	for _, name := range x.served.Secrets(x.planned, host) {
 		secret, _ := st.Secret(tenant, name)
-		if usable(name, x.Fleet) && names.CertificateCovers(leafOf(secret).GetDnsNames(), host) {
+		if usable(name, x.Fleet) && names.CertificateCovers(secrets.LeafOf(secret).GetDnsNames(), host) {
 			planned.source = secret
 			planned.isUnguarded = st.FeatureLevel() < fsm.LevelEviction
 			break
@@ -112,9 +114,9 @@ func (x *siteChange) planCopy(st *fsm.State, host string) secretCopy {
 // wouldSpreadKey reports whether the copy could reach a fleet that may not use its source.
 func (c secretCopy) wouldSpreadKey() bool {
 	if c.isUnguarded {
-		return !servesAll(c.source, nil)
+		return !secrets.ServesAll(c.source, nil)
 	}
-	return c.source != nil && !servesAll(c.source, c.fleets)
+	return c.source != nil && !secrets.ServesAll(c.source, c.fleets)
 }
 
 // PutCertificate copies first, because a secret that is written during an order supersedes it.
@@ -133,7 +135,7 @@ func (h *handover) copySecret(host string) error {
 	}
 	delete(h.copies, host)
 	if !x.DryRun {
-		command, err := h.s.copyOf(from, host)
+		command, err := h.s.deps.Secrets.CopyOf(from, host)
 		if err != nil {
 			return fmt.Errorf("copy secret %s: %w", from.Name, err)
 		}

@@ -1,4 +1,4 @@
-package api
+package sites
 
 import (
 	"cmp"
@@ -7,8 +7,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/certificates"
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/pipeline"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/review"
+	"github.com/org/envoy-control-plane/api/internal/seal"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -30,26 +35,26 @@ type siteSet struct {
 	result wire.SitesChanged
 }
 
-func (s *Server) putSites(c *call) (*answer, error) {
-	dry, err := c.flag("dry_run")
+func (s *Service) putSites(c *rest.Call) (*rest.Response, error) {
+	dry, err := c.QueryBool("dry_run")
 	if err != nil {
 		return nil, err
 	}
 	return s.changeSites(c, dry)
 }
 
-// diffSites is a dry run that viewers may ask for, like diffBundle.
-func (s *Server) diffSites(c *call) (*answer, error) { return s.changeSites(c, true) }
+// diffSites is a dry run that viewers may ask for, like the diff of a bundle.
+func (s *Service) diffSites(c *rest.Call) (*rest.Response, error) { return s.changeSites(c, true) }
 
-func (s *Server) changeSites(c *call, dry bool) (*answer, error) {
-	raw, err := c.body()
+func (s *Service) changeSites(c *rest.Call, dry bool) (*rest.Response, error) {
+	raw, err := c.Body()
 	if err != nil {
-		return nil, withoutText(err)
+		return nil, rest.RedactSyntaxError(err)
 	}
 	in, d := decodeSiteSet(raw)
 	x := &siteSet{changes: map[string]*siteChange{}}
 	x.Sites = in
-	if x.Prune, err = c.flag("prune"); err != nil {
+	if x.Prune, err = c.QueryBool("prune"); err != nil {
 		return nil, err
 	}
 	if x.siteWrite, x.Template, err = s.newSiteWrite(c, dry); err != nil {
@@ -60,31 +65,31 @@ func (s *Server) changeSites(c *call, dry bool) (*answer, error) {
 		OIDCProviders: in.OIDCProviders,
 		Documents:     []json.RawMessage{}, // not nil, so that the change is translated
 	}
-	command := &fsmpb.ChangeFleet{Tenant: x.bundle.tenant, Fleet: x.bundle.fleet, Force: x.Template.Force}
-	ch := s.changeSet(c.ctx, d, &changeSetBody{ChangeSet: set}, command)
+	command := &fsmpb.ChangeFleet{Tenant: x.bundle.Tenant, Fleet: x.bundle.Fleet, Force: x.Template.Force}
+	ch := s.deps.Pipeline.ConvertChangeSet(c.Ctx, d, &pipeline.ChangeSetBody{ChangeSet: set}, command)
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
 	hasSecret := func(entry wire.SiteEntry) bool { return entry.BasicAuth+entry.OIDCClientSecret != "" }
-	if slices.ContainsFunc(in.Sites, hasSecret) && s.deps.Secrets != nil { // see putSecret
-		if raw, err = s.keyedSum(raw); err != nil {
+	if slices.ContainsFunc(in.Sites, hasSecret) && s.deps.Sealer != nil { // see seal.BodyDigest
+		if raw, err = seal.BodyDigest(s.deps.Sealer, raw); err != nil {
 			return nil, err
 		}
 	}
-	ch.create = x.bundle.create
-	ch.prepare, ch.verify = x.prepare, x.checkTakeover
-	x.bundle.change = ch
-	x.result = wire.SitesChanged{Tenant: x.bundle.tenant, Fleet: x.bundle.fleet, Sites: []wire.SiteOutcome{}}
-	c.limitTime(s.cfg.RequestLimit + time.Duration(len(in.Sites))*wire.TimePerSite)
+	ch.Create = x.bundle.Create
+	ch.Prepare, ch.Verify = x.prepare, x.checkTakeover
+	x.bundle.Change = ch
+	x.result = wire.SitesChanged{Tenant: x.bundle.Tenant, Fleet: x.bundle.Fleet, Sites: []wire.SiteOutcome{}}
+	c.SetTimeout(s.node.RequestLimit + time.Duration(len(in.Sites))*wire.TimePerSite)
 	if err := x.run(raw); err != nil {
 		return nil, x.problem(err)
 	}
-	return &answer{body: x.result}, nil
+	return &rest.Response{Body: x.result}, nil
 }
 
-func decodeSiteSet(raw []byte) (*wire.SiteSet, decoder) {
+func decodeSiteSet(raw []byte) (*wire.SiteSet, *decode.Decoder) {
 	in := &wire.SiteSet{}
-	d := decodeBody(raw, in)
+	d := rest.DecodeBody(raw, in)
 	if !d.Present("sites") && len(d.Errors) == 0 {
 		d.Fail(wire.CodeInvalid, "sites", "a list of sites is required")
 	}
@@ -92,10 +97,10 @@ func decodeSiteSet(raw []byte) (*wire.SiteSet, decoder) {
 		errs := site.NormalizeSet(in)
 		d.Errors = errs[:min(len(errs), decode.MaxErrors)]
 	}
-	d.email(in.Email)
+	certificates.CheckEmail(d, in.Email)
 	for i, entry := range in.Sites {
 		if entry.TLS != nil {
-			d.issuerName(site.EntryPath(i, "tls.issuer"), entry.TLS.Issuer)
+			checkIssuerName(d, site.EntryPath(i, "tls.issuer"), entry.TLS.Issuer)
 		}
 	}
 	return in, d
@@ -104,7 +109,7 @@ func decodeSiteSet(raw []byte) (*wire.SiteSet, decoder) {
 // run makes the change and the certificate steps around it; see [siteChange.run].
 func (x *siteSet) run(raw []byte) error {
 	s, c := x.s, x.c
-	st, err := s.confirmed(c.ctx)
+	st, err := s.node.ConfirmedState(c.Ctx)
 	if err != nil {
 		return err
 	}
@@ -115,24 +120,24 @@ func (x *siteSet) run(raw []byte) error {
 	if err != nil {
 		return err
 	}
-	x.result.FleetCreated = o.result.GetCreated()
+	x.result.FleetCreated = o.Result.GetCreated()
 	if x.result.Change, _, err = x.changed(o); err != nil {
 		return err
 	}
-	if c.replayed {
+	if c.Replayed {
 		x.result.Notices = []wire.FieldError{{Detail: "the request was repeated, and only its first response described the sites " +
 			"and had any new passwords; to generate another password, remove the user and add them again"}}
 		return nil
 	}
 	x.describe()
-	c.replayed = false
+	c.Replayed = false
 	return nil
 }
 
 // write orders the certificates and proposes the change.
-func (x *siteSet) write(st *fsm.State, raw []byte) (*outcome, error) {
-	c, ch := x.c, x.bundle.change
-	if err := ch.checkFleet(c, st); err != nil {
+func (x *siteSet) write(st *fsm.State, raw []byte) (*pipeline.Outcome, error) {
+	c, ch := x.c, x.bundle.Change
+	if err := ch.CheckFleet(c, st); err != nil {
 		return nil, err
 	}
 	if err := x.prepare(st); err != nil {
@@ -141,7 +146,7 @@ func (x *siteSet) write(st *fsm.State, raw []byte) (*outcome, error) {
 	var records []func()
 	var ordered []string
 	err := x.forEachSite(func(y *siteChange) error {
-		if err := y.plan.CheckReferences(c.ctx, y.tenant); err != nil {
+		if err := y.plan.CheckReferences(c.Ctx, y.tenant); err != nil {
 			return err
 		}
 		record, err := y.addCredentials(st)
@@ -166,7 +171,7 @@ func (x *siteSet) write(st *fsm.State, raw []byte) (*outcome, error) {
 
 // orderCertificates orders nothing unless a dry run of all orders succeeds.
 func (x *siteSet) orderCertificates() error {
-	if x.c.route.Role == viewer && !x.c.asWriter().has("") {
+	if x.c.Route.Role == rest.Viewer && !x.c.AsOperator().HasRole("") {
 		return nil // only the tenant's operators may learn about its issuers
 	}
 	order := func(y *siteChange) error {
@@ -192,7 +197,7 @@ func (x *siteSet) orderCertificates() error {
 // forEachSite runs a step for each site that may change, until one fails.
 func (x *siteSet) forEachSite(step func(*siteChange) error) error {
 	for _, m := range x.plan.Members {
-		if err := x.c.ctx.Err(); err != nil {
+		if err := x.c.Ctx.Err(); err != nil {
 			return err
 		}
 		if err := step(x.changes[m.Host]); err != nil {
@@ -204,12 +209,12 @@ func (x *siteSet) forEachSite(step func(*siteChange) error) error {
 
 // prepare plans the set for the fleet's latest revision in st, and fills the change set.
 func (x *siteSet) prepare(st *fsm.State) error {
-	rev, _ := st.Revision(x.bundle.tenant, x.bundle.fleet, 0)
+	rev, _ := st.Revision(x.bundle.Tenant, x.bundle.Fleet, 0)
 	if x.plan != nil && rev == x.planned {
 		return nil
 	}
 	x.Template.KnownKeys, x.Template.Level = knownKeys(rev), st.FeatureLevel()
-	x.State = x.s.siteStates(st, x.bundle.tenant, rev)
+	x.State = x.s.siteStates(st, x.bundle.Tenant, rev)
 	plan, errs := x.Plan(storedDocuments(rev))
 	if errs != nil {
 		return refuseSites(errs)
@@ -219,22 +224,22 @@ func (x *siteSet) prepare(st *fsm.State) error {
 		return found
 	}
 	if x.needs != nil && slices.ContainsFunc(neededSecrets(plan), func(secret string) bool { return !isProvided(secret) }) {
-		return refuse(wire.CodeRevisionConflict, "someone else has just changed the login or certificate of one of the sites, "+
+		return problem.New(wire.CodeRevisionConflict, "someone else has just changed the login or certificate of one of the sites, "+
 			"and no revision was created; repeat the request")
 	}
 	x.plan, x.planned = plan, rev
-	ch := x.bundle.change
-	ch.named.Sites = map[string]*wire.SitePatch{}
+	ch := x.bundle.Change
+	ch.Named.Sites = map[string]*wire.SitePatch{}
 	for _, m := range plan.Members {
 		if x.changes[m.Host] == nil {
 			x.changes[m.Host] = &siteChange{Change: m.Change, siteWrite: x.siteWrite}
 		}
 		x.changes[m.Host].plan, x.changes[m.Host].planned = m.Plan, rev
 		for _, host := range m.Hostnames() {
-			ch.named.Sites[host] = m.NamedRemovals()
+			ch.Named.Sites[host] = m.NamedRemovals()
 		}
 	}
-	x.c.documents = len(plan.Documents)
+	x.c.Documents = len(plan.Documents)
 	return x.admit(plan.Objects(), plan.Delete)
 }
 
@@ -252,7 +257,7 @@ func neededSecrets(plan *site.SetPlan) []string {
 }
 
 func (x *siteSet) checkTakeover() error {
-	t := x.bundle.change.plan
+	t := x.bundle.Change.Plan
 	if t == nil {
 		return nil
 	}

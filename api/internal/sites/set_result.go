@@ -1,4 +1,4 @@
-package api
+package sites
 
 import (
 	"cmp"
@@ -6,6 +6,10 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/org/envoy-control-plane/api/internal/certificates"
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/site"
@@ -67,7 +71,7 @@ func locateSiteError(m *site.Member, err error) error {
 	if e, ok := errors.AsType[*site.Error](err); ok {
 		return siteProblem(m.Locate(e))
 	}
-	p := *problemOf(err)
+	p := *problem.From(err)
 	if p.Code == wire.CodeInternal {
 		return err // its text must reach the log
 	}
@@ -83,7 +87,7 @@ func locateSiteError(m *site.Member, err error) error {
 
 // problem is like [siteChange.problem].
 func (x *siteSet) problem(err error) error {
-	p := *problemOf(x.c.explainTimeout(err))
+	p := *problem.From(x.c.ExplainTimeout(err))
 	if p.Code == wire.CodeInternal {
 		return err // its text must reach the log
 	}
@@ -95,17 +99,17 @@ func (x *siteSet) problem(err error) error {
 }
 
 // siteStates returns what a tenant knows about the sites of a revision, which may be nil.
-func (s *Server) siteStates(st *fsm.State, tenant string, rev *fsm.Revision) func(host string) site.State {
+func (s *Service) siteStates(st *fsm.State, tenant string, rev *fsm.Revision) func(host string) site.State {
 	return func(host string) site.State {
 		certificate, managed := st.Certificate(tenant, host)
-		users := s.withUsers(&wire.SiteSpec{}, st, rev, host, documentLookup(rev)).BasicAuthUser
+		users := s.deps.Secrets.WithUsers(&wire.SiteSpec{}, st, rev, host, fleetstate.Documents(rev)).BasicAuthUser
 		return site.State{Managed: managed, Issuer: certificate.GetSpec().GetIssuer(), Users: users}
 	}
 }
 
 // exportSites reads the documents themselves, because the list of sites omits overridden options.
-func exportSites(s *Server, c *call, st *fsm.State) (any, error) {
-	f, err := fleetOf(c, st)
+func (s *Service) exportSites(c *rest.Call, st *fsm.State) (any, error) {
+	f, err := rest.FleetOf(c, st)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +120,7 @@ func exportSites(s *Server, c *call, st *fsm.State) (any, error) {
 	lookup := func(id string) []byte { return stored[id] }
 	out.Set, out.Warnings = site.Export(f.GetName(), maps.Keys(stored), lookup, func(host string) site.State {
 		state := states(host)
-		state.Issuer = issuerToName(st, f.GetTenant(), host)
+		state.Issuer = certificates.ExplicitIssuer(st, f.GetTenant(), host)
 		return state
 	})
 	return out, nil

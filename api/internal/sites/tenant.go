@@ -1,8 +1,13 @@
-package api
+package sites
 
 import (
 	"context"
 
+	"github.com/org/envoy-control-plane/api/internal/certificates"
+	"github.com/org/envoy-control-plane/api/internal/problem"
+	"github.com/org/envoy-control-plane/api/internal/rest"
+	"github.com/org/envoy-control-plane/api/internal/seal"
+	"github.com/org/envoy-control-plane/api/internal/secrets"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -11,20 +16,20 @@ import (
 // siteTenant implements site.Tenant with the permissions that the corresponding routes require. It
 // reads the node's state, which the request has confirmed at its start.
 type siteTenant struct {
-	s *Server
-	c *call
+	s *Service
+	c *rest.Call
 }
 
 func (t siteTenant) state() (*fsm.State, string) {
-	return t.s.deps.Cluster.State(), t.c.param("tenant")
+	return t.s.node.State(), t.c.Param("tenant")
 }
 
-// authorize checks the role that issuers and certificates require; see certificateRoutes.
+// authorize checks the role that issuers and certificates require; see [certificates.Service.Routes].
 func (t siteTenant) authorize() error {
-	if t.c.has("") {
+	if t.c.HasRole("") {
 		return nil
 	}
-	p := refuse(wire.CodeForbidden, "managing a certificate needs the role operator for the whole tenant")
+	p := problem.New(wire.CodeForbidden, "managing a certificate needs the role operator for the whole tenant")
 	p.Errors = []wire.FieldError{{Path: "tls", Detail: "without that role, use a secret or no TLS"}}
 	return p
 }
@@ -36,20 +41,20 @@ func (t siteTenant) HasEndpoints(_ context.Context, service string) (bool, error
 }
 
 func (t siteTenant) Secret(_ context.Context, name string) (*wire.Secret, error) {
-	if t.s.deps.Secrets == nil {
-		return nil, errSecretsDisabled()
+	if t.s.deps.Sealer == nil {
+		return nil, seal.DisabledError()
 	}
 	st, tenant := t.state()
-	if x, ok := st.Secret(tenant, name); ok && t.c.mayUse(x) {
-		return new(secretJSON(x)), nil
+	if x, ok := st.Secret(tenant, name); ok && secrets.MayUse(t.c, x) {
+		return new(secrets.SecretJSON(x)), nil
 	}
 	return nil, nil
 }
 
 func (t siteTenant) Certificate(_ context.Context, name string) (*wire.ManagedCertificate, error) {
 	st, tenant := t.state()
-	if x, ok := st.Certificate(tenant, name); ok && t.c.mayUseCertificate(st, x) {
-		return new(certificateJSON(st, x)), nil
+	if x, ok := st.Certificate(tenant, name); ok && certificates.MayUse(t.c, st, x) {
+		return new(certificates.CertificateJSON(st, x)), nil
 	}
 	return nil, nil
 }
@@ -60,7 +65,7 @@ func (t siteTenant) Issuers(context.Context) (all []wire.Issuer, err error) {
 	}
 	st, tenant := t.state()
 	for x := range st.Issuers(tenant, "") {
-		all = append(all, issuerJSON(x, ""))
+		all = append(all, certificates.IssuerJSON(x, ""))
 	}
 	return all, nil
 }
@@ -69,11 +74,11 @@ func (t siteTenant) FleetUsingSecret(ctx context.Context, name string) (string, 
 	if err := t.authorize(); err != nil {
 		return "", err
 	}
-	st, err := t.s.confirmed(ctx) // it must include the site's change
+	st, err := t.s.node.ConfirmedState(ctx) // it must include the site's change
 	if err != nil {
 		return "", err
 	}
-	for f := range st.Fleets(t.c.param("tenant"), "") {
+	for f := range st.Fleets(t.c.Param("tenant"), "") {
 		rev, _ := st.Revision(f.GetTenant(), f.GetName(), 0)
 		for _, url := range rev.Types() {
 			for res := range rev.Resources(url) {
@@ -87,14 +92,14 @@ func (t siteTenant) FleetUsingSecret(ctx context.Context, name string) (string, 
 }
 
 func (t siteTenant) PutIssuer(_ context.Context, name string, in wire.IssuerPut) error {
-	d := decodeBody(nil, nil)
-	spec := d.issuer(&in, t.s.deps.Directories)
+	d := rest.DecodeBody(nil, nil)
+	spec := t.s.deps.Certificates.DecodeIssuer(d, &in)
 	if err := d.Err(); err != nil {
 		return err
 	}
 	st, tenant := t.state()
 	if _, exists := st.Account(tenant); !exists {
-		if err := t.s.makeAccount(t.c, tenant); err != nil {
+		if err := t.s.deps.Certificates.EnsureAccount(t.c, tenant); err != nil {
 			return err
 		}
 	}
@@ -105,27 +110,27 @@ func (t siteTenant) PutCertificate(ctx context.Context, name string, in wire.Man
 	if err := t.authorize(); err != nil {
 		return err
 	}
-	if t.s.deps.Secrets == nil {
-		return errSecretsDisabled()
+	if t.s.deps.Sealer == nil {
+		return seal.DisabledError()
 	}
-	d := decodeBody(nil, nil)
-	spec := d.certificate(&in)
+	d := rest.DecodeBody(nil, nil)
+	spec := certificates.DecodeCertificate(d, &in)
 	if err := d.Err(); err != nil {
 		return err
 	}
-	st, err := t.s.confirmed(ctx)
+	st, err := t.s.node.ConfirmedState(ctx)
 	if err != nil {
 		return err
 	}
-	command := &fsmpb.PutCertificate{Tenant: t.c.param("tenant"), Name: name, Spec: spec, KeepFleets: len(in.Fleets) == 0}
-	if _, err := t.s.prepareSecret(t.c, st, command); err != nil {
+	command := &fsmpb.PutCertificate{Tenant: t.c.Param("tenant"), Name: name, Spec: spec, KeepFleets: len(in.Fleets) == 0}
+	if _, err := t.s.deps.Certificates.PrepareSecret(t.c, st, command); err != nil {
 		return err
 	}
 	return t.send(&fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}})
 }
 
 func (t siteTenant) ReleaseCertificate(_ context.Context, name, fleet string) error {
-	command := &fsmpb.DeleteCertificate{Tenant: t.c.param("tenant"), Name: name, ReleasedBy: fleet}
+	command := &fsmpb.DeleteCertificate{Tenant: t.c.Param("tenant"), Name: name, ReleasedBy: fleet}
 	return t.send(&fsmpb.Command{Op: &fsmpb.Command_DeleteCertificate{DeleteCertificate: command}})
 }
 
@@ -133,6 +138,6 @@ func (t siteTenant) send(command *fsmpb.Command) error {
 	if err := t.authorize(); err != nil {
 		return err
 	}
-	_, err := t.s.send(t.c, command)
+	_, err := t.s.node.Send(t.c, command)
 	return err
 }

@@ -4,6 +4,6 @@
 // then the events that package feed holds in memory, as fast as the client accepts them. A client
 // that is too slow is disconnected, and can resume from its last position on any node.
 //
-// Package api parses and authorises the request and chooses the state to start from. A running
+// Package history parses and authorises the request and chooses the state to start from. A running
 // stream calls back into it only through the [Subscriber] interface.
 package stream

@@ -28,7 +28,7 @@ var binaries = map[string]struct{ allow, deny []string }{
 			"github.com/stretchr", "golang.org/x/tools",
 			// The generated clients link every API group of Kubernetes, which adds 10 MB.
 			"k8s.io/client-go/kubernetes",
-			// It serves the command line, which can hold passwords; see api/profile.go.
+			// It serves the command line, which can hold passwords; see api/internal/admin/profile.go.
 			"net/http/pprof",
 		},
 	},

@@ -10,7 +10,7 @@ import (
 )
 
 // Paths returns a path for each route, with "x" for its parameters. The source is the OpenAPI
-// document, which a test in package api keeps equal to the route table.
+// document, which a test in api/test keeps equal to the route table.
 func Paths(t *testing.T) []string {
 	t.Helper()
 	raw, err := openapi.JSON()

@@ -1,0 +1,63 @@
+package changes
+
+import (
+	"github.com/org/envoy-control-plane/api/internal/pipeline"
+	"github.com/org/envoy-control-plane/api/internal/rest"
+	"github.com/org/envoy-control-plane/api/internal/review"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// describeAbort completes the result of a simulated abort, which has no details below
+// fsm.LevelCanaries.
+func describeAbort(after *fsm.State, tenant, fleet string, r *fsmpb.Result) {
+	if rev, ok := after.Revision(tenant, fleet, 0); ok && rev.Info.GetIndex() == after.Index() {
+		r.Changed, r.Restored, r.RevertedThrough = rev.Info.GetChanged(), rev.Info.GetRollbackOf(), rev.Info.GetRevision()-1
+	}
+}
+
+// control makes a handler that asks something of the rollout under way. The answer has the newest
+// revision: to abort a rollout or to retry one makes another.
+func (s *Service) control(action fsmpb.ControlRollout_Action) rest.Handler {
+	return func(c *rest.Call) (*rest.Response, error) {
+		command := &fsmpb.ControlRollout{Tenant: c.Param("tenant"), Fleet: c.Param("fleet"), Action: action}
+		var raw []byte
+		var err error
+		if command.ExpectRevision, err = c.QueryUint("expect_revision"); err != nil {
+			return nil, err
+		}
+		if command.ExpectStep, err = c.QueryUint("expect_step"); err != nil {
+			return nil, err
+		}
+		if action == fsmpb.ControlRollout_PROMOTE {
+			if raw, err = c.Body(); err != nil {
+				return nil, err
+			}
+			if err := decodePromotion(raw, command); err != nil {
+				return nil, err
+			}
+		}
+		// An abort and a retry restore an earlier revision. The other actions create none.
+		op := &fsmpb.Command_ControlRollout{ControlRollout: command}
+		a, err := s.change(c, pipeline.Submission{Command: &fsmpb.Command{Op: op}, Raw: raw, Kind: review.Rollback})
+		if err != nil {
+			return nil, err
+		}
+		if body, ok := a.Body.(*wire.Changed); ok && body.Restored > 0 { // an abort has rolled the fleet back
+			source, _ := s.node.State().Revision(command.Tenant, command.Fleet, body.Restored)
+			s.renewAfterRollback(c, source, body)
+		}
+		return a, nil
+	}
+}
+
+// decodePromotion reads the body of a promotion; an absent one asks for the next step.
+func decodePromotion(raw []byte, to *fsmpb.ControlRollout) error {
+	var in wire.Promotion
+	d := rest.DecodeBody(raw, &in)
+	if in.Full {
+		to.Action = fsmpb.ControlRollout_PROMOTE_FULL
+	}
+	return d.Err()
+}
