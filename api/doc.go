@@ -34,7 +34,7 @@
 //
 // # Goroutines
 //
-// Handlers run on net/http's goroutines. In addition, the package starts goroutines to serve, to
-// compact its caches and to shut down, and short-lived ones for validating documents. The internal
-// packages describe their own.
+// Handlers run on net/http's goroutines. In addition, the server starts goroutines to serve, to compact
+// its caches, to fetch the identity provider's keys and to shut down. Handlers start short-lived ones,
+// for example to ask the other nodes or to validate documents.
 package api

@@ -37,7 +37,7 @@ var limitSections = []struct {
 		"api/internal/turn.maxNodeReads", "api/internal/rest.MaxPeerWait",
 	}},
 	{"Names and sites", []string{
-		"api/internal/rest.ownName", "api/internal/certificates.maxCertificateNames",
+		"api/internal/rest.strictName", "api/internal/certificates.maxCertificateNames",
 		"internal/site.maxTargets", "internal/site.maxPaths",
 		"internal/site.maxMaintenanceBytes", "internal/site.maxAliases", "cmd/ecpctl/internal/sitefile.maxFileBytes",
 		"internal/gateway/policyapi.MaxBufferedSiteBytes",

@@ -124,7 +124,7 @@ func (s *Service) transferLeader(c *rest.Call) (*rest.Response, error) {
 		}
 	}
 	if err := s.deps.Cluster.TransferLeadership(c.Ctx, to.Node); err != nil {
-		return nil, s.node.OutcomeUnknown(c, err)
+		return nil, s.node.OutcomeUnknownError(c, err)
 	}
 	return &rest.Response{Body: wire.LeaderTransferred{Leader: s.deps.Cluster.LeaderID()}}, nil
 }
@@ -143,7 +143,7 @@ func (s *Service) removeNode(c *rest.Call) (*rest.Response, error) {
 		return &rest.Response{Body: out}, nil
 	}
 	if err := s.deps.Cluster.RemoveNode(c.Ctx, node); err != nil {
-		return nil, s.node.OutcomeUnknown(c, err)
+		return nil, s.node.OutcomeUnknownError(c, err)
 	}
 	return &rest.Response{Body: out}, nil
 }
@@ -196,7 +196,7 @@ func (s *Service) setDraining(c *rest.Call, on bool, within time.Duration) (*res
 		return nil, err
 	}
 	if err := s.deps.Cluster.DrainNode(c.Ctx, c.Param("node"), on, within); err != nil {
-		return nil, s.node.OutcomeUnknown(c, err)
+		return nil, s.node.OutcomeUnknownError(c, err)
 	}
 	return &rest.Response{Body: wire.NodeDraining{Node: c.Param("node"), Draining: on}}, nil
 }
@@ -210,7 +210,7 @@ func (s *Service) setVoting(c *rest.Call, willing bool) (*rest.Response, error) 
 		return nil, err
 	}
 	if err := s.deps.Cluster.SetVoting(c.Ctx, c.Param("node"), willing); err != nil {
-		return nil, s.node.OutcomeUnknown(c, err)
+		return nil, s.node.OutcomeUnknownError(c, err)
 	}
 	return &rest.Response{Body: wire.NodeVoting{Node: c.Param("node"), Willing: willing}}, nil
 }
@@ -267,7 +267,7 @@ func (s *Service) finalizeCluster(c *rest.Call) (*rest.Response, error) {
 		err = fsm.ResultError(r)
 	}
 	if err != nil {
-		return nil, s.node.OutcomeUnknown(c, err)
+		return nil, s.node.OutcomeUnknownError(c, err)
 	}
 	c.Index = r.GetIndex()
 	return &rest.Response{Body: wire.Finalized{FeatureLevel: s.node.State().FeatureLevel(), Index: r.GetIndex()}}, nil

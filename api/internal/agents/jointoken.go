@@ -79,7 +79,7 @@ func (s *Service) putJoinToken(c *rest.Call) (*rest.Response, error) {
 	_, _ = rand.Read(token.Secret) // never fails
 	hash := sha256.Sum256(token.Secret)
 	command.Hash = hash[:]
-	r, err := s.node.Send(c, &fsmpb.Command{Op: &fsmpb.Command_PutJoinToken{PutJoinToken: command}})
+	r, err := s.node.ProposeWithoutKey(c, &fsmpb.Command{Op: &fsmpb.Command_PutJoinToken{PutJoinToken: command}})
 	if err != nil {
 		return nil, err
 	}

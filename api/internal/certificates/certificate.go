@@ -196,7 +196,7 @@ func (s *Service) PrepareSecret(c *rest.Call, st *fsm.State, command *fsmpb.PutC
 	}
 	secret.Fleets = command.Spec.Fleets
 	secret.ExpectVersion = x.GetVersion()
-	_, err := s.node.Send(c, &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: secret}})
+	_, err := s.node.ProposeWithoutKey(c, &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: secret}})
 	if fsm.CodeOf(err) == fsm.CodeRevisionConflict { // the certificate has just been issued or copied
 		if st, err = s.node.ConfirmedState(c.Ctx); err != nil {
 			return out, err
@@ -359,7 +359,7 @@ func (s *Service) renewCertificate(c *rest.Call) (*rest.Response, error) {
 	if row.GetProgress() == nil && st.ReadOnly() == nil {
 		// Without any progress the certificate counts as new, and the leader may reuse its secret.
 		record := &fsmpb.RecordCertificate{Tenant: row.Tenant, Name: row.Name, Index: row.Index, Progress: &fsmpb.CertificateProgress{}}
-		if _, err := s.node.Send(c, &fsmpb.Command{Op: &fsmpb.Command_RecordCertificate{RecordCertificate: record}}); err != nil {
+		if _, err := s.node.ProposeWithoutKey(c, &fsmpb.Command{Op: &fsmpb.Command_RecordCertificate{RecordCertificate: record}}); err != nil {
 			return nil, err
 		}
 	}

@@ -232,7 +232,7 @@ func (s *Service) EnsureAccount(c *rest.Call, tenant string) error {
 	if err != nil {
 		return err
 	}
-	_, err = s.node.Send(c, &fsmpb.Command{Op: &fsmpb.Command_PutAccount{PutAccount: command}})
+	_, err = s.node.ProposeWithoutKey(c, &fsmpb.Command{Op: &fsmpb.Command_PutAccount{PutAccount: command}})
 	if fsm.CodeOf(err) == fsm.CodeRevisionConflict {
 		return nil
 	}

@@ -71,7 +71,7 @@ func (s *Service) rotateAccount(c *rest.Call) (*rest.Response, error) {
 			return nil, err
 		}
 	}
-	r, err := s.node.Send(c, command)
+	r, err := s.node.ProposeWithoutKey(c, command)
 	if err != nil {
 		return nil, err
 	}
@@ -217,7 +217,7 @@ func (s *Service) storeBinding(c *rest.Call, rebound *fsmpb.Issuer) []wire.Field
 	spec := proto.CloneOf(now.Spec)
 	spec.EabKid, spec.Sealed, spec.KeyId = rebound.Spec.EabKid, rebound.Spec.Sealed, rebound.Spec.KeyId
 	command := &fsmpb.PutIssuer{Tenant: now.Tenant, Name: now.Name, Spec: spec}
-	if _, err := s.node.Send(c, &fsmpb.Command{Op: &fsmpb.Command_PutIssuer{PutIssuer: command}}); err != nil {
+	if _, err := s.node.ProposeWithoutKey(c, &fsmpb.Command{Op: &fsmpb.Command_PutIssuer{PutIssuer: command}}); err != nil {
 		return []wire.FieldError{{Detail: fmt.Sprintf(
 			"issuer %q still has its old external account binding (%s); set the new one with ecpctl issuers put", now.Name, problem.From(err).Detail)}}
 	}
@@ -289,7 +289,7 @@ func (s *Service) replaceIn(c *rest.Call, tenant, fleet, old, now string) error 
 		if change.Upsert == nil {
 			return nil
 		}
-		_, err := s.node.Send(c, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}})
+		_, err := s.node.ProposeWithoutKey(c, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}})
 		if fsm.CodeOf(err) != fsm.CodeRevisionConflict {
 			return err
 		}

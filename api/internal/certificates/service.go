@@ -1,6 +1,5 @@
 // Package certificates manages issuers and the certificates that the leader orders from them, and
-// lists everything that expires. It stores only requests and placeholders: cluster/certificates
-// talks to the CAs.
+// lists everything that expires. It orders no certificates itself; cluster/certificates does.
 package certificates
 
 import (

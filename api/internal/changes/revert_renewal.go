@@ -82,7 +82,7 @@ func (s *Service) restoreRenewals(c *rest.Call, renewals []renewal) {
 			continue
 		}
 		put := &fsmpb.PutCertificate{Tenant: c.Param("tenant"), Name: x.host, Spec: x.spec, KeepFleets: true}
-		if _, err := s.node.Send(c, &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: put}}); err != nil {
+		if _, err := s.node.ProposeWithoutKey(c, &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: put}}); err != nil {
 			renewals[i].obstacle = problem.From(err).Detail
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -65,4 +66,19 @@ func Millis(to *int64) func(text string) bool {
 		*to = duration.Milliseconds()
 		return err == nil
 	}
+}
+
+// RegistryURL validates the URL of a registry, and returns it without a trailing slash. A source
+// and its credential must spell the address in the same way.
+func (d *Decoder) RegistryURL(path, text string, withQuery bool) string {
+	u, err := url.Parse(d.Text(path, text, MaxURLBytes))
+	switch {
+	case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
+		d.Fail(wire.CodeInvalid, path, "must be a URL such as https://registry.example.com:8443")
+	case u.User != nil:
+		d.Fail(wire.CodeInvalid, path, "the URL must not contain credentials: store them in a secret")
+	case u.Fragment != "" || u.RawQuery != "" && !withQuery:
+		d.Fail(wire.CodeInvalid, path, "the URL must not have a fragment, and only sources of kind \"http\" may have a query string")
+	}
+	return strings.TrimSuffix(text, "/")
 }

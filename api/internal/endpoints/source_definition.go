@@ -12,7 +12,6 @@ import (
 
 	"github.com/org/envoy-control-plane/api/internal/decode"
 	"github.com/org/envoy-control-plane/api/internal/rest"
-	"github.com/org/envoy-control-plane/api/internal/secrets"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -57,7 +56,7 @@ func decodeSource(d *decode.Decoder, in *wire.SourcePut, name string) *fsmpb.Sou
 			}
 			return
 		}
-		spec.Address = secrets.DecodeAddress(d, decode.FieldPath(kind, field), address, kind == kindHTTP)
+		spec.Address = d.RegistryURL(decode.FieldPath(kind, field), address, kind == kindHTTP)
 		if detail := rest.CheckName(secret); secret != "" && detail != "" {
 			d.Fail(wire.CodeInvalidName, kind+".secret", "%s", detail)
 		}

@@ -184,7 +184,7 @@ func (s *Service) writeFleet(c *rest.Call, raw []byte, command *fsmpb.PutFleet) 
 	if command.Keep != nil {
 		st, err := s.node.Cluster.WaitApplied(c.Ctx, r.GetIndex())
 		if err != nil {
-			return nil, s.node.OutcomeUnknown(c, err)
+			return nil, s.node.OutcomeUnknownError(c, err)
 		}
 		f, _ := st.Fleet(command.Tenant, command.Name)
 		labels, settings = f.GetLabels(), settingsJSON(f.GetSettings())

@@ -51,7 +51,7 @@ func (s *Service) ReadRollback(c *rest.Call) (raw []byte, in wire.RollbackLive, 
 		need = fsm.LevelPreconditions
 	}
 	if st.FeatureLevel() < need {
-		return nil, in, nil, rest.NotFinalized(need, st)
+		return nil, in, nil, rest.NotFinalizedError(need, st)
 	}
 	return raw, in, st, nil
 }

@@ -11,13 +11,13 @@ import (
 // invalid_name.
 const MaxNameBytes = 1024
 
-// ownName is the pattern for tenant and fleet names (up to 63 characters). Any other name gets
+// strictName is the pattern for tenant and fleet names (up to 63 characters). Any other name gets
 // invalid_name.
-var ownName = regexp.MustCompile(`^[a-z0-9]([-a-z0-9._]{0,61}[a-z0-9])?$`)
+var strictName = regexp.MustCompile(`^[a-z0-9]([-a-z0-9._]{0,61}[a-z0-9])?$`)
 
 // CheckStrictName returns why a text is not a valid name for a tenant or fleet, or "" if it is.
 func CheckStrictName(name string) string {
-	if ownName.MatchString(name) {
+	if strictName.MatchString(name) {
 		return ""
 	}
 	return fmt.Sprintf("%q must consist of 1 to 63 lowercase letters, digits, '-', '.' or '_', and must start and end with a letter or digit", name)

@@ -18,8 +18,8 @@ import (
 // part of the content, it survives rollbacks and restores, and ends with the next certificate.
 const copyHeader = "Temporary copy of the secret %q\n"
 
-// CopyOf returns the command that stores a certificate and its key under another name.
-func (s *Service) CopyOf(from *fsmpb.Secret, name string) (*fsmpb.PutSecret, error) {
+// CopyCommand returns the command that stores a certificate and its key under another name.
+func (s *Service) CopyCommand(from *fsmpb.Secret, name string) (*fsmpb.PutSecret, error) {
 	secret, err := s.decryptSecret(from)
 	if err != nil {
 		return nil, err

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
-	"net/url"
 	"strings"
 	"time"
 
@@ -80,7 +79,7 @@ func (s *Service) putCredential(c *rest.Call, raw []byte) (*rest.Response, error
 
 // decodeCredential validates and normalizes the body of a PUT. Its errors never quote a secret.
 func decodeCredential(d *decode.Decoder, in *wire.Credential) *fsmpb.Credential {
-	in.For = DecodeAddress(d, "for", in.For, true)
+	in.For = d.RegistryURL("for", in.For, true)
 	in.Token = strings.TrimSpace(in.Token)
 	if in.Cert != "" || in.Key != "" {
 		if _, err := tls.X509KeyPair([]byte(in.Cert), []byte(in.Key)); err != nil {
@@ -122,19 +121,4 @@ func expiryNotices(c *fsmpb.Credential, now time.Time) []wire.FieldError {
 	}
 	return []wire.FieldError{{Detail: fmt.Sprintf("the credential %s at %s, and sources with an expired credential stop updating "+
 		"endpoints. Credentials are not renewed automatically: replace them before they expire, or use a long-lived credential", verb, at.Format(time.RFC3339))}}
-}
-
-// DecodeAddress validates the URL of a registry, and returns it without a trailing slash. A source
-// and its credential must spell the address in the same way.
-func DecodeAddress(d *decode.Decoder, path, text string, withQuery bool) string {
-	u, err := url.Parse(d.Text(path, text, decode.MaxURLBytes))
-	switch {
-	case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
-		d.Fail(wire.CodeInvalid, path, "must be a URL such as https://registry.example.com:8443")
-	case u.User != nil:
-		d.Fail(wire.CodeInvalid, path, "the URL must not contain credentials: store them in a secret")
-	case u.Fragment != "" || u.RawQuery != "" && !withQuery:
-		d.Fail(wire.CodeInvalid, path, "the URL must not have a fragment, and only sources of kind \"http\" may have a query string")
-	}
-	return strings.TrimSuffix(text, "/")
 }

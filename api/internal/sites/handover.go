@@ -135,7 +135,7 @@ func (h *handover) copySecret(host string) error {
 	}
 	delete(h.copies, host)
 	if !x.DryRun {
-		command, err := h.s.deps.Secrets.CopyOf(from, host)
+		command, err := h.s.deps.Secrets.CopyCommand(from, host)
 		if err != nil {
 			return fmt.Errorf("copy secret %s: %w", from.Name, err)
 		}

@@ -138,6 +138,6 @@ func (t siteTenant) send(command *fsmpb.Command) error {
 	if err := t.authorize(); err != nil {
 		return err
 	}
-	_, err := t.s.node.Send(t.c, command)
+	_, err := t.s.node.ProposeWithoutKey(t.c, command)
 	return err
 }
