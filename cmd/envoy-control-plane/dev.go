@@ -17,7 +17,8 @@ func devCommand() *cobra.Command {
 demo service, and a sample site with traffic and a few failing pages. Each node is
 a separate process, so you can kill one to see a failover. The command prints all
 addresses and some commands to try.
-Ctrl-C stops everything; the data in --dir is kept.`,
+Ctrl-C stops everything; the data in --dir is kept, with your changes to the
+sample. Only --reset or another --port-offset applies the sample again.`,
 		Example: `  envoy-control-plane dev
   envoy-control-plane dev --nodes 1 --postgres none --reset  # one new node, no archive
   envoy-control-plane dev --port-offset 1000 --dir /tmp/other --envoys 2  # a second cluster on this host`,

@@ -65,8 +65,8 @@ type cluster struct {
 	noEnvoy   error // why there are none, if some were wanted
 }
 
-// Run starts everything, applies the sample fleet, prints the addresses, and keeps
-// everything running until ctx ends. A node that dies is started again.
+// Run starts everything, applies the sample fleet unless an earlier run has done so, prints the
+// addresses, and keeps everything running until ctx ends. A node that dies is started again.
 func Run(ctx context.Context, o Options) error {
 	c := &cluster{Options: o, ecpctl: filepath.Join(filepath.Dir(o.Bin), "ecpctl")}
 	if err := c.check(); err != nil {
@@ -75,10 +75,14 @@ func Run(ctx context.Context, o Options) error {
 	defer c.stop()
 	starting, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	for _, step := range []func(context.Context) error{
-		c.startUpstreams, c.startPostgres, c.makeKeys, c.startNodes,
-		c.addServices, c.applySample, c.startEnvoys, c.waitRouted,
-	} {
+	steps := []func(context.Context) error{c.startUpstreams, c.startPostgres, c.makeKeys, c.startNodes, c.writeChange}
+	if c.hasSample() {
+		c.say("keeping the configuration in %s; --reset starts over with the sample", c.Dir)
+		steps = append(steps, c.startEnvoys, c.waitConfigured)
+	} else {
+		steps = append(steps, c.addServices, c.applySample, c.recordSample, c.startEnvoys, c.waitRouted)
+	}
+	for _, step := range steps {
 		if err := step(starting); err != nil {
 			if ctx.Err() != nil {
 				return nil // interrupted

@@ -1,7 +1,6 @@
 package dev
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
@@ -11,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -19,7 +17,6 @@ import (
 
 	"github.com/org/envoy-control-plane/cmd/pki"
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/examples"
 	"github.com/org/envoy-control-plane/deploy/local/launch"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
@@ -150,33 +147,7 @@ func (c *cluster) ecpctlWith(ctx context.Context, input string, args ...string) 
 	return nil
 }
 
-// applySample applies the quickstart, with the offset added to its port, and the sample site.
-func (c *cluster) applySample(ctx context.Context) error {
-	text, err := examples.QuickstartFleet()
-	if err != nil {
-		return err
-	}
-	text = bytes.ReplaceAll(text, []byte(strconv.Itoa(listenerPort)), []byte(strconv.Itoa(c.port(listenerPort))))
-	c.say("applying the sample fleet %q ...", fleet)
-	documents, err := c.siteDocuments(ctx)
-	if err != nil {
-		return err
-	}
-	if err := c.ecpctlWith(ctx, string(text)+documents, "apply", "-f", "-", "--fleet", fleet, "-m", "quickstart"); err != nil {
-		return fmt.Errorf("dev: cannot apply the sample fleet: %w", err)
-	}
-	change, err := examples.Canary()
-	if err == nil {
-		err = os.WriteFile(c.change(), change, 0o600)
-	}
-	if err != nil {
-		return fmt.Errorf("dev: cannot write the sample configuration change: %w", err)
-	}
-	return nil
-}
 
-// change is the file with a change to the sample fleet, which the tour applies.
-func (c *cluster) change() string { return filepath.Join(c.Dir, "canary.yaml") }
 
 // metricsInterval is how often the Envoys send their metrics to the nodes.
 const metricsInterval = 5 * time.Second
@@ -227,8 +198,33 @@ func (c *cluster) waitRouted(ctx context.Context) error {
 	if c.Envoys == 0 {
 		return nil
 	}
+	if err := waitOK(ctx, c.routed()); err != nil {
+		return fmt.Errorf("dev: no successful response from Envoy at %s: %w; see %s", c.routed(), err, c.envoys[0].LogFile())
+	}
+	return nil
+}
+
+// configureTimeout is how long a restart waits for the Envoys to load the stored configuration.
+const configureTimeout = 15 * time.Second
+
+// waitConfigured gives the Envoys time to load their configuration. It is no error if they do not: the
+// user may have broken the configuration, and needs the running cluster to fix it.
+func (c *cluster) waitConfigured(ctx context.Context) error {
+	limited, cancel := context.WithTimeout(ctx, configureTimeout)
+	defer cancel()
+	for _, e := range c.envoys {
+		if waitOK(limited, "http://"+e.Admin+"/ready") != nil && ctx.Err() == nil {
+			c.say("Envoy has not loaded its configuration yet; see \"ecpctl status\" and %s", e.LogFile())
+			break
+		}
+	}
+	return ctx.Err()
+}
+
+// waitOK waits until a URL responds with 200.
+func waitOK(ctx context.Context, url string) error {
 	for {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.routed(), http.NoBody)
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 		if err != nil {
 			return err
 		}
@@ -240,7 +236,7 @@ func (c *cluster) waitRouted(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("dev: no successful response from Envoy at %s: %w; see %s", c.routed(), ctx.Err(), c.envoys[0].LogFile())
+			return ctx.Err()
 		case <-time.After(50 * time.Millisecond):
 		}
 	}

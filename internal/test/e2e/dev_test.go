@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -27,6 +28,8 @@ type devCluster struct {
 	dir    string
 	offset int // added to its port numbers
 	said   strings.Builder
+	// stop ends it as Ctrl-C would. Further calls do nothing.
+	stop func()
 }
 
 var devs atomic.Int32
@@ -70,7 +73,13 @@ func runDev(t *testing.T, cmd *exec.Cmd, args ...string) *devCluster {
 
 func runDevAt(t *testing.T, offset int, cmd *exec.Cmd, args ...string) *devCluster {
 	t.Helper()
-	d := &devCluster{dir: t.TempDir(), offset: offset}
+	return runDevIn(t, t.TempDir(), offset, cmd, args...)
+}
+
+// runDevIn is like runDevAt, with a data directory that may be that of an earlier run.
+func runDevIn(t *testing.T, dir string, offset int, cmd *exec.Cmd, args ...string) *devCluster {
+	t.Helper()
+	d := &devCluster{dir: dir, offset: offset}
 	cmd.Args = slices.Concat(cmd.Args, []string{"dev", "--dir", d.dir, "--port-offset", strconv.Itoa(d.offset)}, args)
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -81,7 +90,7 @@ func runDevAt(t *testing.T, offset int, cmd *exec.Cmd, args ...string) *devClust
 		t.Fatal(err)
 	}
 	lines := bufio.NewScanner(io.TeeReader(out, &d.said))
-	t.Cleanup(func() {
+	d.stop = sync.OnceFunc(func() {
 		if err := cmd.Process.Signal(syscall.SIGINT); err != nil {
 			t.Error(err)
 		}
@@ -95,6 +104,7 @@ func runDevAt(t *testing.T, offset int, cmd *exec.Cmd, args ...string) *devClust
 		}
 		removeDevPostgres(t, d.said.String())
 	})
+	t.Cleanup(d.stop)
 	for lines.Scan() && !strings.HasPrefix(lines.Text(), "Ctrl-C stops") {
 	}
 	return d
@@ -150,4 +160,58 @@ func TestDev(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestDevRestart checks that a restart keeps the user's changes to the sample, even those that break it.
+func TestDevRestart(t *testing.T) {
+	start := func(dir string, offset int, args ...string) *devCluster {
+		t.Helper()
+		cmd := exec.Command(filepath.Join(bin, "envoy-control-plane"))
+		d := runDevIn(t, dir, offset, cmd, append(args, "--nodes", "1", "--postgres", "none")...)
+		if !strings.Contains(d.said.String(), "Ctrl-C stops") {
+			t.Fatalf("dev has not started:\n%s", d.said.String())
+		}
+		return d
+	}
+	ecpctl := func(d *devCluster, input string, args ...string) string {
+		t.Helper()
+		server := "http://127.0.0.1:" + strconv.Itoa(8080+d.offset)
+		cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "ecpctl"), append(args, "--server", server)...)
+		cmd.Stdin = strings.NewReader(input)
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("ecpctl %v: %v\n%s", args, err, out)
+		}
+		return string(out)
+	}
+	serves := func(d *devCluster, path, want string) {
+		t.Helper()
+		testkit.Eventually(t, want+" at "+path, func() error { return routed(10000+d.offset, path, want) })
+	}
+	// Without a route for /, nothing that dev could wait for responds with 200.
+	const onlyHello = `{"@type": "type.googleapis.com/envoy.config.route.v3.RouteConfiguration", "name": "edge",
+		"virtual_hosts": [{"name": "all", "domains": ["*"], "routes": [
+		{"match": {"path": "/hello"}, "direct_response": {"status": 200, "body": {"inline_string": "Hello"}}}]}]}`
+
+	d := start(t.TempDir(), devOffset())
+	ecpctl(d, onlyHello, "apply", "-f", "-", "--fleet", "edge", "--force", "--strategy", "now", "--wait")
+	ecpctl(d, "", "endpoints", "put", "web", "127.0.0.1:1")
+	serves(d, "/hello", "Hello")
+	d.stop()
+
+	d = start(d.dir, d.offset)
+	serves(d, "/hello", "Hello")
+	if endpoints := ecpctl(d, "", "endpoints", "get", "web"); strings.Contains(endpoints, strconv.Itoa(10080+d.offset)) {
+		t.Errorf("the restart has restored the sample endpoints:\n%s", endpoints)
+	}
+	d.stop()
+
+	// The stored sample has the old ports, so it is applied again.
+	d = start(d.dir, devOffset())
+	serves(d, "/", `"upstream": "demo-`)
+	ecpctl(d, onlyHello, "apply", "-f", "-", "--fleet", "edge", "--force", "--strategy", "now", "--wait")
+	d.stop()
+
+	d = start(d.dir, d.offset, "--reset")
+	serves(d, "/", `"upstream": "demo-`)
 }
