@@ -74,6 +74,13 @@ GENERATORS := $(OAPI_CODEGEN) $(OPENAPI_PYTHON)/bin/openapi-python-client $(OPEN
 # The race detector needs a C compiler. If none is installed, Zig's comes from PyPI.
 COMPILER := $(if $(shell command -v $$($(GO) env CC 2>/dev/null)),,$(ZIG)/ziglang/zig)
 
+# Builds a Go program into the directory of the rule's target. Tools run for much less time than they
+# take to compile, so they are not optimized. The exceptions are the package patterns in OPTIMIZED: the
+# standard library, which the product's build has already cached, and those that a rule adds.
+OPTIMIZED  := std
+GO_INSTALL  = GOBIN=$(@D) $(LAZY_GC) $(GO) install -ldflags '-s -w' -gcflags 'all=-N -l -dwarf=false' \
+  $(OPTIMIZED:%=-gcflags %=-dwarf=false)
+
 # Installs the requirements file that is the rule's order-only prerequisite into a directory.
 define WHEEL
 @PIP_ROOT_USER_ACTION=ignore $(PYTHON) -m pip install --quiet --disable-pip-version-check --no-deps --require-hashes --only-binary=:all: --upgrade \
@@ -171,25 +178,27 @@ $(CONSOLE_LIBRARIES): api/console/package-lock.json | $(NODE)
 	@touch $@
 
 $(ACTIONLINT):
-	GOBIN=$(@D) $(GO) install github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION)
+	$(GO_INSTALL) github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION)
 
 $(BUF):
-	GOBIN=$(@D) $(GO) install github.com/bufbuild/buf/cmd/buf@$(BUF_VERSION)
+	$(GO_INSTALL) github.com/bufbuild/buf/cmd/buf@$(BUF_VERSION)
 
 $(ESBUILD):
-	GOBIN=$(@D) $(GO) install github.com/evanw/esbuild/cmd/esbuild@$(ESBUILD_VERSION)
+	$(GO_INSTALL) github.com/evanw/esbuild/cmd/esbuild@$(ESBUILD_VERSION)
 
+# The linter runs for minutes, so its analysis libraries and its heaviest linters are optimized.
+$(GOLANGCI_LINT): OPTIMIZED += golang.org/x/tools/... honnef.co/... github.com/securego/... github.com/mgechev/...
 $(GOLANGCI_LINT):
-	GOBIN=$(@D) $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_LINT_VERSION)
+	$(GO_INSTALL) github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_LINT_VERSION)
 
 $(GORELEASER):
-	GOBIN=$(@D) $(GO) install -ldflags '-s -w' github.com/goreleaser/goreleaser/v2@$(GORELEASER_VERSION)
+	$(GO_INSTALL) github.com/goreleaser/goreleaser/v2@$(GORELEASER_VERSION)
 
 $(GOTESTSUM):
-	GOBIN=$(@D) $(GO) install gotest.tools/gotestsum@$(GOTESTSUM_VERSION)
+	$(GO_INSTALL) gotest.tools/gotestsum@$(GOTESTSUM_VERSION)
 
 $(GOVULNCHECK):
-	GOBIN=$(@D) $(GO) install golang.org/x/vuln/cmd/govulncheck@$(GOVULNCHECK_VERSION)
+	$(GO_INSTALL) golang.org/x/vuln/cmd/govulncheck@$(GOVULNCHECK_VERSION)
 
 $(GRPCIO)/grpc: | internal/test/e2e/grpcio-requirements.txt
 	$(WHEEL) $(GRPCIO)
@@ -198,25 +207,24 @@ $(HADOLINT): | internal/test/image/hadolint-requirements.txt
 	$(WHEEL) $(dir $(@D))
 
 $(KUBECTL_VALIDATE):
-	GOBIN=$(@D) $(GO) install sigs.k8s.io/kubectl-validate@$(KUBECTL_VALIDATE_VERSION)
+	$(GO_INSTALL) sigs.k8s.io/kubectl-validate@$(KUBECTL_VALIDATE_VERSION)
 
 $(HELM):
-	GOBIN=$(@D) $(GO) install -ldflags '-s -w' helm.sh/helm/v3/cmd/helm@$(HELM_VERSION)
+	$(GO_INSTALL) helm.sh/helm/v3/cmd/helm@$(HELM_VERSION)
 
-# Only for the isolated test node: this version has known vulnerabilities. It builds faster unoptimized.
+# Only for the isolated test node: this version has known vulnerabilities.
 $(KUBE_ROUTER):
-	GOBIN=$(@D) $(GO) install -ldflags '-s -w' -gcflags 'all=-N -l -dwarf=false' -gcflags std=-dwarf=false \
-	  github.com/cloudnativelabs/kube-router/v2/cmd/kube-router@$(KUBE_ROUTER_VERSION)
+	$(GO_INSTALL) github.com/cloudnativelabs/kube-router/v2/cmd/kube-router@$(KUBE_ROUTER_VERSION)
 
 $(KUBE_SCORE):
-	GOBIN=$(@D) $(GO) install github.com/zegl/kube-score/cmd/kube-score@$(KUBE_SCORE_VERSION)
+	$(GO_INSTALL) github.com/zegl/kube-score/cmd/kube-score@$(KUBE_SCORE_VERSION)
 
 # Keep NFPM_VERSION at the version that goreleaser embeds.
 $(NFPM):
-	GOBIN=$(@D) $(GO) install -ldflags '-s -w' github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
+	$(GO_INSTALL) github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
 
 $(OAPI_CODEGEN):
-	GOBIN=$(@D) $(GO) install -ldflags '-s -w' github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen@$(OAPI_CODEGEN_VERSION)
+	$(GO_INSTALL) github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen@$(OAPI_CODEGEN_VERSION)
 
 $(OPENAPI_PYTHON)/bin/openapi-python-client: | deploy/clients/python/requirements.txt
 	$(WHEEL) $(OPENAPI_PYTHON)
@@ -266,7 +274,7 @@ $(NEXT_CRDS):
 	$(call MODULE_DIRECTORY,sigs.k8s.io/gateway-api@$(GATEWAY_API_NEXT_VERSION),config/crd)
 
 $(PEBBLE)/pebble:
-	GOBIN=$(@D) $(GO) install \
+	$(GO_INSTALL) \
 	  github.com/letsencrypt/pebble/v2/cmd/pebble@$(PEBBLE_VERSION) github.com/letsencrypt/pebble/v2/cmd/pebble-challtestsrv@$(PEBBLE_VERSION)
 
 # Nomad is open source up to 1.6.
@@ -294,14 +302,13 @@ $(OAUTH2_PROXY): | deploy/local/oauth2-proxy.txt
 $(TRAEFIK): | deploy/local/traefik.txt
 	@micromamba create --quiet --yes --prefix $(dir $(@D)) --file $|
 
-# Optimization, and the key stores and databases that the tests do not use, only slow down the build.
+# The key stores and databases that the tests do not use only slow down the build.
 $(STEP_CA):
-	GOBIN=$(@D) $(GO) install -ldflags '-s -w' -gcflags 'all=-N -l -dwarf=false' -gcflags std= \
-	  -tags noazurekms,notpmkms,nobadger,nomysql,nopgx \
+	$(GO_INSTALL) -tags noazurekms,notpmkms,nobadger,nomysql,nopgx \
 	  github.com/smallstep/certificates/cmd/step-ca@$(STEP_CA_VERSION)
 
 $(VERSITYGW):
-	GOBIN=$(@D) $(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
+	$(GO_INSTALL) github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
 
 $(ZIG)/ziglang/zig: | deploy/local/compiler-requirements.txt
 	$(WHEEL) $(ZIG)
