@@ -1,9 +1,7 @@
 # Pins the tools that the Makefile and the tests use, and installs each on first use into TOOLS.
 
 ACTIONLINT_VERSION       := v1.7.12
-BUF_VERSION              := v1.75.0
 ENVOY_GATEWAY_VERSION    := v1.10.0
-ESBUILD_VERSION          := v0.25.12
 GATEWAY_API_VERSION      := v1.6.3
 GATEWAY_API_NEXT_VERSION := v1.7.1
 GOLANGCI_LINT_VERSION    := v2.15.0
@@ -28,8 +26,9 @@ TOOLS    ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/envoy-control-plane/tools
 checksum  = $(firstword $(shell cksum $(1)))
 
 ACTIONLINT       := $(TOOLS)/actionlint/$(ACTIONLINT_VERSION)/actionlint
-BUF              := $(TOOLS)/buf/$(BUF_VERSION)/buf
-ESBUILD          := $(TOOLS)/esbuild/$(ESBUILD_VERSION)/esbuild
+NPM_TOOLS        := $(TOOLS)/npm/$(call checksum,deploy/local/npm/package-lock.json)
+BUF              := $(NPM_TOOLS)/node_modules/.bin/buf
+ESBUILD          := $(NPM_TOOLS)/node_modules/.bin/esbuild
 GOLANGCI_LINT    := $(TOOLS)/golangci-lint/$(GOLANGCI_LINT_VERSION)/golangci-lint
 GORELEASER       := $(TOOLS)/goreleaser/$(GORELEASER_VERSION)/goreleaser
 GOTESTSUM        := $(TOOLS)/gotestsum/$(GOTESTSUM_VERSION)/gotestsum
@@ -180,11 +179,12 @@ $(CONSOLE_LIBRARIES): api/console/package-lock.json | $(NODE)
 $(ACTIONLINT):
 	$(GO_INSTALL) github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION)
 
-$(BUF):
-	$(GO_INSTALL) github.com/bufbuild/buf/cmd/buf@$(BUF_VERSION)
+# The authors of these programs publish builds for every platform on npm. Their launchers need Node.js.
+$(BUF) $(ESBUILD): | $(NPM_TOOLS)/node_modules/.package-lock.json $(NODE) ;
 
-$(ESBUILD):
-	$(GO_INSTALL) github.com/evanw/esbuild/cmd/esbuild@$(ESBUILD_VERSION)
+$(NPM_TOOLS)/node_modules/.package-lock.json: | $(NODE)
+	@mkdir -p $(NPM_TOOLS) && cp deploy/local/npm/package*.json $(NPM_TOOLS)
+	@cd $(NPM_TOOLS) && npm ci --silent --ignore-scripts
 
 # The linter runs for minutes, so its analysis libraries and its heaviest linters are optimized.
 $(GOLANGCI_LINT): OPTIMIZED += golang.org/x/tools/... honnef.co/... github.com/securego/... github.com/mgechev/...
