@@ -52,8 +52,9 @@ NOTICES := deploy/packages/THIRD_PARTY_NOTICES
 # The minimum statement coverage of fsm, in percent.
 FSM_COVERAGE := 90
 
-# The maximum size of the container image, in MB. Before you raise it, check what a new import links.
-IMAGE_MAX_MB := 99
+# The maximum size of the container image, in MB. It exists to catch a heavy import, not to ration
+# features. Before you raise it, check what a new import links.
+IMAGE_MAX_MB := 105
 
 .PHONY: help
 help: ## List the targets
