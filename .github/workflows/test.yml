@@ -39,7 +39,7 @@ jobs:
         uses: actions/cache@v4
         with:
           path: ~/.cache/envoy-control-plane
-          key: tools-${{ matrix.group }}-${{ hashFiles('deploy/local/tools.mk', 'deploy/local/*requirements*.txt', 'deploy/local/*/package-lock.json') }}
+          key: tools-${{ matrix.group }}-${{ hashFiles('deploy/local/tools.mk', 'deploy/local/*.txt', 'deploy/local/*/package-lock.json') }}
       - if: ${{ !matrix.root }}
         run: .ci/run ${{ matrix.group }}
       - if: ${{ matrix.root }}

@@ -8,7 +8,7 @@ GOLANGCI_LINT_VERSION    := v2.15.0
 GORELEASER_VERSION       := v2.17.0
 GOTESTSUM_VERSION        := v1.13.0
 GOVULNCHECK_VERSION      := v1.9.0
-HELM_VERSION             := v3.22.0
+HELM_VERSION             := v3.19.0
 KEYCLOAK_VERSION         := 26.4.0
 KEYCLOAK_SHA256          := 9fe5f9213ecf83f24b53b27409f3e0f20e10edce36aaa0828778a57c80f07a87
 KUBECTL_VALIDATE_VERSION := v0.0.4
@@ -35,7 +35,8 @@ GOTESTSUM        := $(TOOLS)/gotestsum/$(GOTESTSUM_VERSION)/gotestsum
 GOVULNCHECK      := $(TOOLS)/govulncheck/$(GOVULNCHECK_VERSION)/govulncheck
 GRPCIO           := $(TOOLS)/grpcio/$(call checksum,internal/test/e2e/grpcio-requirements.txt)
 HADOLINT         := $(TOOLS)/hadolint/$(call checksum,internal/test/image/hadolint-requirements.txt)/bin/hadolint
-HELM             := $(TOOLS)/helm/$(HELM_VERSION)/helm
+HELM_CONDA       := $(TOOLS)/helm/$(call checksum,deploy/local/helm.txt)/bin/helm
+HELM_SOURCE      := $(TOOLS)/helm/$(HELM_VERSION)/helm
 KEYCLOAK         := $(TOOLS)/keycloak/$(KEYCLOAK_VERSION)
 KUBE_ROUTER      := $(TOOLS)/kube-router/$(KUBE_ROUTER_VERSION)/kube-router
 KUBE_SCORE       := $(TOOLS)/kube-score/$(KUBE_SCORE_VERSION)/kube-score
@@ -60,6 +61,11 @@ OPENAPI_PYTHON   := $(TOOLS)/openapi-python-client/$(call checksum,deploy/client
 OPENAPI_TS       := $(TOOLS)/openapi-typescript/$(call checksum,deploy/clients/typescript/package-lock.json)
 ZIG              := $(TOOLS)/zig/$(call checksum,deploy/local/compiler-requirements.txt)
 VERSITYGW        := $(TOOLS)/versitygw/$(VERSITYGW_VERSION)/versitygw
+
+# Helm takes minutes to compile, so it comes from conda-forge if micromamba is installed and the pinned
+# package fits the machine. Keep HELM_VERSION at the version in helm.txt.
+MICROMAMBA := $(shell [ "$$(uname -sm)" = 'Linux x86_64' ] && command -v micromamba)
+HELM       := $(if $(MICROMAMBA),$(HELM_CONDA),$(HELM_SOURCE))
 
 # The npm dependencies of the console. If Node.js is not installed, it comes from PyPI.
 CONSOLE_LIBRARIES := api/console/node_modules/.package-lock.json
@@ -209,7 +215,10 @@ $(HADOLINT): | internal/test/image/hadolint-requirements.txt
 $(KUBECTL_VALIDATE):
 	$(GO_INSTALL) sigs.k8s.io/kubectl-validate@$(KUBECTL_VALIDATE_VERSION)
 
-$(HELM):
+$(HELM_CONDA): | deploy/local/helm.txt
+	@micromamba create --quiet --yes --prefix $(dir $(@D)) --file $| >&2
+
+$(HELM_SOURCE):
 	$(GO_INSTALL) helm.sh/helm/v3/cmd/helm@$(HELM_VERSION)
 
 # Only for the isolated test node: this version has known vulnerabilities.
