@@ -15,15 +15,15 @@ type Scope int
 // Scopes of routes.
 const (
 	// ScopeOpen requires no role and no token.
-	ScopeOpen = Scope(rest.ScopeOpen)
+	ScopeOpen Scope = Scope(rest.ScopeOpen)
 	// ScopeAny requires the role at any level.
-	ScopeAny = Scope(rest.ScopeAny)
+	ScopeAny Scope = Scope(rest.ScopeAny)
 	// ScopeWithin requires the role for the tenant in the path or for one of its fleets.
-	ScopeWithin = Scope(rest.ScopeWithin)
+	ScopeWithin Scope = Scope(rest.ScopeWithin)
 	// ScopeFleet requires the role for the request's fleet or, if it names none, for the whole tenant.
-	ScopeFleet = Scope(rest.ScopeFleet)
+	ScopeFleet Scope = Scope(rest.ScopeFleet)
 	// ScopeCluster requires the role for the whole control plane.
-	ScopeCluster = Scope(rest.ScopeCluster)
+	ScopeCluster Scope = Scope(rest.ScopeCluster)
 )
 
 // Kind describes how long a route's requests may take.
@@ -32,13 +32,13 @@ type Kind int
 // Kinds of routes.
 const (
 	// KindPlain responds within the request timeout.
-	KindPlain = Kind(rest.KindPlain)
+	KindPlain Kind = Kind(rest.KindPlain)
 	// KindWait supports long polling.
-	KindWait = Kind(rest.KindWait)
+	KindWait Kind = Kind(rest.KindWait)
 	// KindLong may take as long as transferring its body requires.
-	KindLong = Kind(rest.KindLong)
+	KindLong Kind = Kind(rest.KindLong)
 	// KindStream lasts until the client disconnects.
-	KindStream = Kind(rest.KindStream)
+	KindStream Kind = Kind(rest.KindStream)
 )
 
 // Route describes one operation of the API.
