@@ -23,6 +23,11 @@ proxies have accepted the configuration.
 
 Most commands have the form ecpctl NOUN list|get|delete [NAME]. A noun may be singular or plural.
 
+Lists and reports support -o csv: a header with fixed columns, RFC 3339 times in UTC, and plain
+numbers. Text that a spreadsheet could run as a formula gets a leading apostrophe. Warnings go to
+standard error. --limit still applies, so use --limit 0 to export a whole report. CSV works with
+--follow, but not with --watch.
+
 Exit codes: 0 success, 1 request rejected or failed, 2 usage error, 3 --wait timed out, the rollout
 paused, a site stays broken or status found a problem, 4 rejected by a proxy, rolled back or a new
 backend stays down, 5 diff --exit-code found a difference.`

@@ -19,7 +19,7 @@ func ArchiveCommand(env *cli.Env) *cobra.Command {
 		Use:     "archive",
 		Short:   "Inspect the Postgres event archive",
 		Example: `  ecpctl archive status`,
-	}, &cobra.Command{
+	}, env.WithCSV(&cobra.Command{
 		Use:     "status",
 		Aliases: []string{"list"},
 		Short:   "Show the archive's backlog, partitions and alarms",
@@ -31,9 +31,12 @@ alarms. This works on any node, and shows partial results if the database is unr
 		Args: cli.NoArguments,
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			is, err := c.Archive(cmd.Context())
+			if err == nil && env.WantsCSV() {
+				return writePartitionsCSV(env, is)
+			}
 			return env.ShowResult(is, err, func(t *cli.Table) { archiveStatus(t, is) })
 		}),
-	})
+	}, partitionColumns))
 }
 
 func archiveStatus(t *cli.Table, is *wire.Archive) {

@@ -27,6 +27,7 @@ func AuditCommand(env *cli.Env) *cobra.Command {
   ecpctl --tenant acme audit --refused --limit 0 -o json`,
 		Args: cli.NoArguments,
 	}
+	env.WithCSV(cmd, auditColumns)
 	flags := cmd.Flags()
 	cli.AddCheckedFleetFlag(cmd, &q.Fleet, "show only entries for this fleet")
 	flags.StringVar(&q.By, "by", "", byUsage("entries"))

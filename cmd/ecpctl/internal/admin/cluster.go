@@ -33,8 +33,9 @@ func ClusterCommand(env *cli.Env) *cobra.Command {
 		Args: cli.NoArguments,
 		RunE: show,
 	}
+	env.WithCSV(cmd, nodeColumns)
 	cmd.AddCommand(
-		&cobra.Command{
+		env.WithCSV(&cobra.Command{
 			Use:     "list",
 			Aliases: []string{"status"},
 			Short:   "Show the status of the nodes and the archive",
@@ -42,7 +43,7 @@ func ClusterCommand(env *cli.Env) *cobra.Command {
   ecpctl cluster list -o json`,
 			Args: cli.NoArguments,
 			RunE: show,
-		},
+		}, nodeColumns),
 		clusterGet(env),
 		clusterTransfer(env),
 		clusterRemove(env),
@@ -61,6 +62,9 @@ func ClusterCommand(env *cli.Env) *cobra.Command {
 
 func showCluster(ctx context.Context, env *cli.Env, c *client.Client) error {
 	cl, err := c.Cluster(ctx)
+	if err == nil && env.WantsCSV() {
+		return env.WriteCSV(cl.Nodes)
+	}
 	return env.ShowResult(cl, err, func(t *cli.Table) {
 		t.Line("cluster %s, leader %s, term %d, index %d", cli.Clean(cl.ID), cli.Clean(cmp.Or(cl.Leader, "unknown")), cl.Term, cl.Index)
 		if cl.Plan != "" {

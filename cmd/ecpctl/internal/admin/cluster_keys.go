@@ -10,7 +10,7 @@ import (
 )
 
 func clusterKeys(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "keys",
 		Short: "Show the nodes' CAs and keys, and what still needs the old ones",
 		Long: `Show the fingerprints of the CAs and keys that the nodes are running with. During a rotation
@@ -21,6 +21,9 @@ old key. The JSON output includes node_ca, the CA certificates that ecpctl must 
 		Args: cli.NoArguments,
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			status, err := c.ClusterKeys(cmd.Context())
+			if err == nil && env.WantsCSV() {
+				return writeKeysCSV(env, status)
+			}
 			return env.ShowResult(status, err, func(t *cli.Table) {
 				t.Row("KIND", "ID", "SIGNS ON", "TRUSTED ON")
 				for _, k := range status.Keys {
@@ -46,4 +49,5 @@ old key. The JSON output includes node_ca, the CA certificates that ecpctl must 
 			})
 		}),
 	}
+	return env.WithCSV(cmd, keyColumns)
 }

@@ -48,6 +48,7 @@ exit. JSON output has one object per line; YAML output has one document per even
   ecpctl events --follow --cluster`,
 		Args: cli.NoArguments,
 	}
+	env.WithCSV(cmd, eventColumns, computedEventColumns()...)
 	flags := cmd.Flags()
 	flags.BoolVarP(&follow, "follow", "f", false, "stream new events until interrupted")
 	flags.StringVar(&q.Since, "since", "", "show events after this sequence `NUMBER` (an event's tenant_seq field, or its seq field with --cluster)")
@@ -86,6 +87,9 @@ func showEvents(ctx context.Context, env *cli.Env, c *client.Client, q client.Ev
 	if ctx.Err() != nil {
 		err = nil // an interrupt is the normal end of --follow
 	}
+	if err == nil && env.WantsCSV() {
+		return env.WriteCSV([]wire.Event{}) // the header, if there was no event
+	}
 	return err
 }
 
@@ -111,6 +115,8 @@ func printEvents(env *cli.Env, events iter.Seq2[wire.Event, error]) error {
 			number = e.Seq
 		}
 		switch {
+		case env.WantsCSV():
+			err = env.WriteCSV(e)
 		case env.Output == "json":
 			err = printable.NewEncoder(env.Out).Encode(e)
 		case env.Output == "yaml":

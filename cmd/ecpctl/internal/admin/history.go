@@ -31,6 +31,7 @@ back that history is complete.`,
   ecpctl history --since 2026-11-01 --until 2026-12-01 --limit 0 -o json`,
 		Args: cli.NoArguments,
 	}
+	env.WithCSV(cmd, eventColumns, computedEventColumns()...)
 	flags := cmd.Flags()
 	cli.AddCheckedFleetFlag(cmd, &q.Fleet, "show only events for this fleet")
 	flags.StringVar(&q.Kind, "kind", "", "show only this kind of event, such as revision_created or proxy_rejected")
@@ -144,11 +145,16 @@ type eventData struct {
 // maxNamed is the number of services or documents that a table names for one event.
 const maxNamed = 3
 
-// describeEvent describes an event in a few words.
-func describeEvent(e wire.Event) string {
+func decodeEventData(data json.RawMessage) eventData {
 	var d eventData
 	// A newer node may send other fields: the table then shows less.
-	_ = json.Unmarshal(e.Data, &d)
+	_ = json.Unmarshal(data, &d)
+	return d
+}
+
+// describeEvent describes an event in a few words.
+func describeEvent(e wire.Event) string {
+	d := decodeEventData(e.Data)
 	var words []string
 	add := func(when bool, format string, args ...any) {
 		if when {

@@ -85,8 +85,11 @@ func runReport[T any](
 		all.Items, all.Next = items, next
 		truncated := read > len(items) || unfinished > 0
 		all.Restores = mergeRestores(restores, items, truncated)
-		if env.WantsTable() && truncated {
+		if truncated && (env.WantsTable() || env.WantsCSV()) {
 			env.Note("there are more rows; use --limit 0 to show all")
+		}
+		if changes, ok := any(all).(*wire.Report[wire.ReportedChange]); ok && env.WantsCSV() {
+			return env.WriteCSV(withRestores(changes))
 		}
 		return env.Show(all, func(t *cli.Table) { rows(t, all) })
 	})
@@ -129,6 +132,7 @@ Revision numbers can repeat after a backup is restored, so each restore has a ro
   ecpctl reports changes --kind endpoints_put --since 24h --limit 0 -o json`,
 		Args: cli.NoArguments,
 	}
+	env.WithCSV(cmd, changeColumns, computedChangeColumns()...)
 	flags := f.add(cmd, 20)
 	flags.StringVar(&f.q.Kind, "kind", "", "show only this kind of event, such as revision_created or fleet_put")
 	flags.StringVar(&f.q.By, "by", "", byUsage("changes"))
@@ -172,6 +176,7 @@ the last 30 days by default, and at most 366 days.`,
   ecpctl reports convergence --since 168h --limit 0 -o json`,
 		Args: cli.NoArguments,
 	}
+	env.WithCSV(cmd, convergenceColumns, computedConvergenceColumns()...)
 	f.add(cmd, 20)
 	cmd.RunE = runReport(env, &f, (*client.Client).ReportConvergence, func(t *cli.Table, page *wire.Report[wire.ReportedConvergence]) {
 		t.Optional("PENDING", "ALL", "BY", "P99", "SLOWEST", "DEPARTED", "P50")
@@ -219,6 +224,7 @@ the last 30 days by default, and at most 366 days.`,
   ecpctl reports rejections --fleet edge --since 24h -o json`,
 		Args: cli.NoArguments,
 	}
+	env.WithCSV(cmd, rejectionColumns)
 	f.add(cmd, 20)
 	cmd.RunE = runReport(env, &f, (*client.Client).ReportRejections, func(t *cli.Table, page *wire.Report[wire.ReportedRejections]) {
 		t.Optional("REVISIONS", "PROXY")
@@ -242,6 +248,7 @@ by default, and at most 366 days.`,
   ecpctl reports proxies --interval month --since 4320h`,
 		Args: cli.NoArguments,
 	}
+	env.WithCSV(cmd, proxyCountColumns)
 	f.add(cmd, 0).StringVar(&f.q.Interval, "interval", "", "aggregation interval: day or month (default: day)")
 	cli.CompleteFlag(cmd, "interval", cli.OneOf("day month"))
 	cmd.RunE = runReport(env, &f, (*client.Client).ReportProxies, func(t *cli.Table, page *wire.Report[wire.ReportedProxies]) {
@@ -270,9 +277,10 @@ func reportAvailability(env *cli.Env) *cobra.Command {
 counted until its record is deleted or expires. The report covers the last year by default, and at
 most five years.`,
 		Example: `  ecpctl reports availability
-  ecpctl reports availability --fleet edge --since 4320h`,
+  ecpctl reports availability --fleet edge --since 4320h -o csv`,
 		Args: cli.NoArguments,
 	}
+	env.WithCSV(cmd, availabilityColumns)
 	f.add(cmd, 0)
 	cmd.RunE = runReport(env, &f, (*client.Client).ReportAvailability, func(t *cli.Table, page *wire.Report[wire.ReportedAvailability]) {
 		t.Row("MONTH", "THROUGH", "FLEET", "AVAILABILITY", "CONNECTED", "DISCONNECTED")
@@ -301,6 +309,7 @@ control plane stores the metrics selected by its --proxy-metrics setting.`,
   ecpctl reports metrics server.memory_allocated --fleet edge --group proxy --limit 0 -o json`,
 		Args: cobra.ExactArgs(1),
 	}
+	env.WithCSV(cmd, metricColumns, cli.Computed("per_second", metricRate))
 	flags := f.add(cmd, 60)
 	flags.StringVar(&f.q.Proxy, "proxy", "", "report only on this proxy")
 	flags.StringVar(&f.q.Labels, "labels", "", "show only metrics with these labels, as `NAME=VALUE,...`")
@@ -340,7 +349,7 @@ func reportsList(env *cli.Env, reports []*cobra.Command) *cobra.Command {
 		Name        string `json:"name"`
 		Description string `json:"description"`
 	}
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "List the reports",
 		Example: `  ecpctl reports list`,
@@ -360,4 +369,5 @@ func reportsList(env *cli.Env, reports []*cobra.Command) *cobra.Command {
 			})
 		},
 	}
+	return env.WithCSV(cmd, "name description")
 }

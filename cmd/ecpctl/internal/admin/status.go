@@ -35,6 +35,7 @@ node returns the list. Notes do not affect it.`,
   ecpctl status --ignore UpgradeUnfinished --ignore SiteFailing=old.example.com -o json`,
 		Args: cli.NoArguments,
 	}
+	env.WithCSV(cmd, problemColumns)
 	flags := cmd.Flags()
 	flags.StringSliceVar(&o.Ignore, "ignore", nil, "omit the problems that match `CODE[=SUBJECT]`; may be repeated")
 	flags.BoolVar(&o.Probe, "probe", false, "also send a request to the backends of idle sites; needs the role operator")
@@ -69,7 +70,11 @@ node returns the list. Notes do not affect it.`,
 			})
 		}
 		status, err := list(cmd.Context())
-		err = env.ShowResult(status, err, func(t *cli.Table) { statusLines(t, status) })
+		if err == nil && env.WantsCSV() {
+			err = writeStatusCSV(env, status)
+		} else {
+			err = env.ShowResult(status, err, func(t *cli.Table) { statusLines(t, status) })
+		}
 		if err == nil && len(status.Problems) > 0 {
 			return &cli.ExitError{Code: cli.ExitProblems}
 		}

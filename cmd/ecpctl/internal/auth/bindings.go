@@ -33,7 +33,7 @@ scope in which you are an admin.`,
 }
 
 func bindingsList(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "List role bindings",
 		Example: `  ecpctl bindings list`,
@@ -47,6 +47,7 @@ func bindingsList(env *cli.Env) *cobra.Command {
 			return cli.ShowAll(env, all, err, bindingsTable)
 		}),
 	}
+	return env.WithCSV(cmd, "name subject email group role tenant fleet at by")
 }
 
 // bindingsTable has the EMAIL column only if a binding needs it, because scripts parse the table.

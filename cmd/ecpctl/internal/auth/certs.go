@@ -39,7 +39,7 @@ func CertsCommand(env *cli.Env) *cobra.Command {
 }
 
 func certsExpiries(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "expiries",
 		Short: "List the expiry dates of proxy certificates, secrets and CAs, earliest first",
 		Long: `List the certificates of connected proxies, those in secrets, and the CAs in the fleets' ConfigMaps.
@@ -64,6 +64,7 @@ For node certificates, see "ecpctl cluster".`,
 			})
 		}),
 	}
+	return env.WithCSV(cmd, "expires soon kind name fleets")
 }
 
 // expiredLine says which of the certificates that are marked "soon" have already expired. The items
@@ -85,7 +86,7 @@ func expiredLine(t *cli.Table, items []wire.Expiry) {
 }
 
 func certsRevoked(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:     "revoked",
 		Short:   "List the revoked mTLS certificates of proxies",
 		Example: `  ecpctl certificates revoked`,
@@ -104,4 +105,5 @@ func certsRevoked(env *cli.Env) *cobra.Command {
 			return err
 		}),
 	}
+	return env.WithCSV(cmd, "fingerprint not_after at by message")
 }

@@ -235,7 +235,7 @@ func warnCurrentIgnored(env *cli.Env, current string) {
 }
 
 func contextList(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:        "list",
 		SuggestFor: []string{"current"},
 		Short:      "List contexts",
@@ -256,6 +256,7 @@ func contextList(env *cli.Env) *cobra.Command {
 			return cli.ShowNamed(env, "context", args, all, nil, func(c contextItem) string { return c.Name }, contextRows)
 		},
 	}
+	return env.WithCSV(cmd, "name current server tenant fleet ca token_file logged_in")
 }
 
 func contextRows(t *cli.Table, items ...contextItem) {

@@ -194,7 +194,7 @@ func (g *grant) secret() ([]byte, error) {
 }
 
 func tokenList(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "List the tokens issued by the cluster",
 		Example: `  ecpctl token list`,
@@ -215,6 +215,7 @@ func tokenList(env *cli.Env) *cobra.Command {
 			})
 		}),
 	}
+	return env.WithCSV(cmd, "name role tenant fleet expires at by")
 }
 
 func tokenRevoke(env *cli.Env) *cobra.Command {

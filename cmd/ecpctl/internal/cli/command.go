@@ -9,8 +9,20 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// IsGroup is the annotation of a command that only groups others.
+const IsGroup = "is-group"
+
+// annotate sets one annotation of a command, and keeps the others.
+func annotate(cmd *cobra.Command, name, value string) {
+	if cmd.Annotations == nil {
+		cmd.Annotations = map[string]string{}
+	}
+	cmd.Annotations[name] = value
+}
+
 // Group makes cmd a command that only groups others.
 func Group(cmd *cobra.Command, commands ...*cobra.Command) *cobra.Command {
+	annotate(cmd, IsGroup, "true")
 	cmd.AddCommand(commands...)
 	cmd.FParseErrWhitelist.UnknownFlags = true // they belong to the command that is missing
 	cmd.Args = cobra.ArbitraryArgs

@@ -17,7 +17,7 @@ type Env struct {
 	// In and Out are standard input and output. Note writes to standard error.
 	In  io.Reader
 	Out io.Writer
-	// Output is the format that --output selects: table, json or yaml.
+	// Output is the format that --output selects: table, json, yaml or csv.
 	Output string
 	// MustExist makes a missing object an error, even for a command that would show an empty result.
 	MustExist bool
@@ -43,6 +43,8 @@ type Env struct {
 	waitForReady bool
 	// wide is true for -o wide, which is a table that ignores the terminal's width.
 	wide bool
+	// csv is the state of -o csv.
+	csv csvOutput
 	// hasEmptyFleet is true for --fleet "".
 	hasEmptyFleet bool
 
@@ -87,7 +89,7 @@ func (env *Env) Execute(ctx context.Context, root *cobra.Command, args []string)
 func (env *Env) AddGlobalFlags(root *cobra.Command) {
 	env.addConnectionFlags(root)
 	flags := root.PersistentFlags()
-	flags.StringVarP(&env.Output, "output", "o", "table", "output format: table, json, yaml, or wide for a table that ignores the terminal's width")
+	flags.StringVarP(&env.Output, "output", "o", "table", "output format: table, json, yaml, csv for lists and reports, or wide for a table that ignores the terminal's width")
 	flags.DurationVar(&env.timeout, "timeout", client.DefaultRetryFor, "how long to keep retrying if no control plane node responds")
 	flags.BoolVar(&env.strong, "strong", false, "confirm reads with a quorum, so that they include all acknowledged writes")
 }
@@ -96,11 +98,15 @@ func (env *Env) AddGlobalFlags(root *cobra.Command) {
 func (env *Env) start(cmd *cobra.Command) error {
 	switch env.Output {
 	case "table", "json", "yaml":
+	case "csv":
+		if err := env.startCSV(cmd); err != nil {
+			return err
+		}
 	case "wide":
 		env.Output = "table"
 		env.wide = true
 	default:
-		return Misuse("--output must be table, json or yaml (or wide), got %q", env.Output)
+		return Misuse("--output must be table, json or yaml (or wide, or csv for lists and reports), got %q", env.Output)
 	}
 	if env.timeout <= 0 {
 		return Misuse("--timeout must be positive")

@@ -21,13 +21,14 @@ func derive(cmd *cobra.Command, use, short string) *cobra.Command {
 		Args: cmd.Args, ValidArgsFunction: cmd.ValidArgsFunction, RunE: cmd.RunE,
 	}
 	out.Flags().AddFlagSet(cmd.Flags())
+	inheritCSV(out, cmd)
 	return out
 }
 
 // Synonym returns another spelling of a top-level command, to be added to a noun.
 func Synonym(cmd *cobra.Command, use string) *cobra.Command {
 	out := derive(cmd, use, cmd.Short)
-	out.Annotations = map[string]string{SameAs: "ecpctl " + cmd.Name()}
+	annotate(out, SameAs, "ecpctl "+cmd.Name())
 	return out
 }
 
@@ -55,6 +56,9 @@ func CompleteGrammar(root *cobra.Command) {
 		list.Aliases = append(list.Aliases, "ls")
 		if get := Verb(noun, "get"); get != nil {
 			get.Aliases = append(get.Aliases, "describe", "view")
+			if get.ValidateArgs(nil) != nil { // it takes a name, and so shows one row of the list
+				inheritCSV(get, list)
+			}
 		}
 		addVerbFirst(root, noun)
 	}
@@ -82,7 +86,7 @@ func addVerbFirst(root, noun *cobra.Command) {
 	add := func(verb string, cmd *cobra.Command, name, alias string) *cobra.Command {
 		out := derive(cmd, name+strings.TrimPrefix(cmd.Use, cmd.Name()), cmd.Short)
 		out.Aliases, out.SuggestFor = []string{alias}, noun.SuggestFor
-		out.Annotations = map[string]string{SameAs: cmd.CommandPath()}
+		annotate(out, SameAs, cmd.CommandPath())
 		Verb(root, verb).AddCommand(out)
 		return out
 	}

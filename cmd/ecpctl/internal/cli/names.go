@@ -29,7 +29,7 @@ func (env *Env) AddVerbs(noun *cobra.Command, verbs ...*cobra.Command) *cobra.Co
 	for _, cmd := range noun.Commands() {
 		reserved = append(reserved, cmd.Name())
 	}
-	noun.Annotations = map[string]string{reservedWords: strings.Join(reserved, " ")}
+	annotate(noun, reservedWords, strings.Join(reserved, " "))
 
 	last := strings.LastIndex(noun.Use, " ")
 	flags, name := noun.Use[len(noun.Name()):last], strings.Trim(noun.Use[last:], " []")

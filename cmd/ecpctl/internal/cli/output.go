@@ -10,7 +10,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/internal/printable"
 )
 
-// WantsTable reports whether the output is for people, not JSON or YAML.
+// WantsTable reports whether the output is for people, not JSON, YAML or CSV.
 func (env *Env) WantsTable() bool {
 	return env.Output == "table"
 }
@@ -20,7 +20,7 @@ func (env *Env) Note(format string, args ...any) {
 	_, _ = fmt.Fprintln(env.err, env.keepContext(fmt.Sprintf(format, args...)))
 }
 
-// Say prints a line on standard output, but not with -o json or -o yaml.
+// Say prints a line on standard output, but only if the output is a table.
 func (env *Env) Say(format string, args ...any) {
 	if !env.WantsTable() {
 		return
@@ -40,6 +40,8 @@ func (env *Env) Show(v any, writeTable func(t *Table)) error {
 		e.SetIndent("", "  ")
 		e.SetEscapeHTML(false)
 		return e.Encode(v)
+	case "csv":
+		return env.WriteCSV(v)
 	case "yaml":
 		raw, err := printable.YAML(v)
 		if err != nil {

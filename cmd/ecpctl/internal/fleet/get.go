@@ -16,7 +16,7 @@ import (
 
 // TenantsCommand returns the command "ecpctl tenants".
 func TenantsCommand(env *cli.Env) *cobra.Command {
-	return env.AddVerbs(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:     "tenants [NAME]",
 		Aliases: []string{"tenant"},
 		Short:   "Manage tenants",
@@ -38,12 +38,14 @@ func TenantsCommand(env *cli.Env) *cobra.Command {
 			all, err := client.Collect(c.Tenants(cmd.Context()))
 			return cli.ShowAll(env, all, err, rows)
 		}),
-	}, createTenant(env), deleteTenant(env))
+	}
+	env.WithCSV(cmd, tenantColumns)
+	return env.AddVerbs(cmd, createTenant(env), deleteTenant(env))
 }
 
 // FleetsCommand returns the command "ecpctl fleets".
 func FleetsCommand(env *cli.Env) *cobra.Command {
-	return env.AddVerbs(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:     "fleets [NAME]",
 		Aliases: []string{"fleet"},
 		Short:   "Manage fleets, and show their revisions, rollout states and proxy counts",
@@ -72,7 +74,9 @@ resources are out of date after an upgrade; see "ecpctl retranslate".`,
 			all, err := client.Collect(c.Fleets(cmd.Context()))
 			return cli.ShowAll(env, all, err, rows)
 		}),
-	}, createFleet(env), deleteFleet(env))
+	}
+	env.WithCSV(cmd, fleetColumns)
+	return env.AddVerbs(cmd, createFleet(env), deleteFleet(env))
 }
 
 func fleetReason(f wire.Fleet) string {
@@ -99,6 +103,7 @@ func RevisionsCommand(env *cli.Env) *cobra.Command {
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.RevisionNumbers)),
 	}
+	env.WithCSV(cmd, revisionColumns, cli.Computed("changes", changeCount))
 	cli.AddDefaultedFleetFlag(cmd, &fleet, "fleet whose revisions to show")
 	cmd.Flags().IntVar(&limit, "limit", 20, "maximum number of revisions to show; 0 shows all")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
@@ -114,6 +119,9 @@ func RevisionsCommand(env *cli.Env) *cobra.Command {
 			return cli.ShowOne(env, one, err, revisionRows)
 		}
 		all, err := cli.CollectUpTo(c.Revisions(cmd.Context(), fleet), limit)
+		if limit > 0 && len(all) == limit && all[limit-1].Revision > 1 {
+			env.WarnCSV("there may be older revisions; use --limit 0 to show all")
+		}
 		return cli.ShowAll(env, all, err, revisionRows)
 	})
 	return env.AddVerbs(cmd)
@@ -130,7 +138,7 @@ func revisionRows(t *cli.Table, items ...wire.Revision) {
 		if i.RevertOf > 0 && !strings.HasPrefix(message, revert) {
 			message = revert + " " + strconv.FormatUint(i.RevertOf, 10) + cli.Prefixed(": ", message)
 		}
-		t.Row(i.Revision, i.At, i.By, len(change.NewList(i.Documents, i.Changed).Direct), message)
+		t.Row(i.Revision, i.At, i.By, changeCount(i), message)
 	}
 }
 
@@ -153,6 +161,7 @@ generated from the fleet's documents; see "ecpctl get documents".`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(resourceNames)),
 	}
+	env.WithCSV(cmd, resourceColumns, cli.Computed("ttl_seconds", ttlSeconds))
 	cli.AddDefaultedFleetFlag(cmd, &fleet, "fleet whose resources to show")
 	cmd.Flags().StringVar(&q.Type, "type", "", "show only resources of this `TYPE`")
 	cmd.Flags().Uint64Var(&q.Revision, "revision", 0, "show this `REVISION`; 0 means the current revision")
@@ -171,7 +180,8 @@ generated from the fleet's documents; see "ecpctl get documents".`,
 			return cli.ShowAll(env, all, err, resourceRows)
 		default:
 			all, err := client.Collect(c.Resources(cmd.Context(), fleet, q))
-			if err == nil && q.Type == "" && !env.WantsTable() {
+			isExport := !env.WantsTable() && !env.WantsCSV()
+			if err == nil && q.Type == "" && isExport {
 				noteDocuments(cmd.Context(), env, c, fleet, q.Revision, all)
 			}
 			return cli.ShowAll(env, all, err, resourceRows)

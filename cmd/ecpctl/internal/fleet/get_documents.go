@@ -37,6 +37,7 @@ accepts.`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(documentIDs)),
 	}
+	env.WithCSV(cmd, documentColumns, computedDocumentColumns()...)
 	cli.AddDefaultedFleetFlag(cmd, &fleet, "fleet whose documents to show")
 	cmd.Flags().Uint64Var(&revision, "revision", 0, "show this `REVISION`; 0 means the current revision")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
@@ -64,18 +65,27 @@ func documentKinds() (names []string) {
 func documentRows(t *cli.Table, items ...json.RawMessage) {
 	t.Row("ID", "CONDITIONS", "MESSAGE")
 	for _, raw := range items {
-		var o struct {
-			Kind     string
-			Metadata struct{ Namespace, Name string }
-			Status   documentStatus
-		}
-		_ = json.Unmarshal(raw, &o) // if a newer node sends other fields, the table shows less
-		conditions, message := summarizeConditions(o.Status.all())
-		if o.Status.Verdict != "" {
-			conditions, message = o.Status.Verdict, o.Status.cause()
-		}
-		t.Row(wire.DocumentID(o.Kind, o.Metadata.Namespace, o.Metadata.Name), conditions, cli.Advice(message))
+		d := summarizeDocument(raw)
+		t.Row(d.id, d.conditions, cli.Advice(d.message))
 	}
+}
+
+// documentSummary is a document's row in a list.
+type documentSummary struct{ id, kind, conditions, message string }
+
+func summarizeDocument(raw json.RawMessage) documentSummary {
+	var o struct {
+		Kind     string
+		Metadata struct{ Namespace, Name string }
+		Status   documentStatus
+	}
+	_ = json.Unmarshal(raw, &o) // if a newer node sends other fields, the table shows less
+	conditions, message := summarizeConditions(o.Status.all())
+	if o.Status.Verdict != "" {
+		conditions, message = o.Status.Verdict, o.Status.cause()
+	}
+	id := wire.DocumentID(o.Kind, o.Metadata.Namespace, o.Metadata.Name)
+	return documentSummary{id: id, kind: o.Kind, conditions: conditions, message: message}
 }
 
 // documentStatus covers the status of all kinds, and each of its parts.

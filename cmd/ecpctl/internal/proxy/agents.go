@@ -37,6 +37,7 @@ HEALTH is starting, serving, draining or drained; the health URL returns 200 onl
   ecpctl agents list --fleet edge`,
 		Args: cli.NoArguments,
 	}
+	env.WithCSV(cmd, agentColumns)
 	cli.AddCheckedFleetFlag(cmd, &fleet, "show only agents in this fleet")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		all, err := client.Collect(c.Agents(cmd.Context(), fleet))

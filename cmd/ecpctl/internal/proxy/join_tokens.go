@@ -98,6 +98,7 @@ func joinTokensList(env *cli.Env) *cobra.Command {
   ecpctl join-tokens list --fleet edge`,
 		Args: cli.NoArguments,
 	}
+	env.WithCSV(cmd, joinTokenColumns)
 	cli.AddFleetFlag(cmd, &fleet, "show only the tokens of this fleet")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) (err error) {
 		if len(args) == 1 {

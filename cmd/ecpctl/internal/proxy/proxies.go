@@ -34,6 +34,7 @@ an agent, also show its uptime, memory, upstream health and last crash.`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.ProxyIDs)),
 	}
+	env.WithCSV(cmd, proxyColumns, cli.Computed("nodes", nodesOf))
 	cli.AddCheckedFleetFlag(cmd, &q.Fleet, "show only proxies in this fleet")
 	cmd.Flags().StringVar(&q.Status, "status", "", "show only proxies with this status: connected, disconnected or rejected")
 	cmd.Flags().StringVar(&q.Search, "search", "", "show only proxies whose ID, address, zone, Envoy build or labels (as name=value) contain these `WORDS`")

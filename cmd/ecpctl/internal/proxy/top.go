@@ -20,6 +20,9 @@ const (
 	topTableRows, topMaxRows = 30, 20_000
 )
 
+// trafficTruncated is the warning for a result that is marked as truncated.
+const trafficTruncated = "some clusters or listeners are left out, because a node has reached its memory limit for live traffic"
+
 const topHelp = `Show the requests that proxies are serving now, worst first: by cluster and listener with --fleet,
 and otherwise by fleet. Values cover each proxy's latest metrics interval, or --window. With --window,
 --search or --limit, --fleet defaults to the context's fleet or the tenant's only fleet.
@@ -50,6 +53,7 @@ func TopCommand(env *cli.Env) *cobra.Command {
   ecpctl top --fleet edge --window 5m --search web -o json`,
 		Args: cli.NoArguments,
 	}
+	env.WithCSV(cmd, fleetTrafficColumns)
 	cli.AddFleetFlag(cmd, &fleet, "show this fleet's clusters and listeners")
 	flags := cmd.Flags()
 	flags.BoolVarP(&watch, "watch", "w", false, "refresh every two seconds; with -o json, print one line each time")
@@ -85,7 +89,18 @@ func TopCommand(env *cli.Env) *cobra.Command {
 			return env.Watch(cmd.Context(), load)
 		}
 		v, write, err := load(cmd.Context())
-		return env.ShowResult(v, err, write)
+		if err != nil {
+			return err
+		}
+		switch traffic := v.(type) {
+		case *wire.TrafficSummaries:
+			env.WarnCSV(cli.MissingNodes(traffic.Missing)...)
+		case *wire.FleetTraffic:
+			if env.WantsCSV() {
+				return writeTrafficCSV(env, traffic)
+			}
+		}
+		return env.Show(v, write)
 	})
 	return cmd
 }
@@ -145,7 +160,7 @@ func printTraffic(t *cli.Table, x *wire.FleetTraffic, search string) {
 		t.Line("Warning: %s", text)
 	}
 	if x.Truncated {
-		t.Line("Warning: some clusters or listeners are left out, because a node has reached its memory limit for live traffic")
+		t.Line("Warning: %s", trafficTruncated)
 	}
 	if search != "" && x.Health != wire.TrafficNoData && len(x.Clusters)+len(x.Listeners) == 0 {
 		t.Line("\nNo cluster or listener with metrics matches %q.", search)

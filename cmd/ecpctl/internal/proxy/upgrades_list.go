@@ -26,6 +26,7 @@ func upgradesList(env *cli.Env) *cobra.Command {
 		Example: `  ecpctl upgrades list`,
 		Args:    cli.NoArguments,
 	}
+	env.WithCSV(cmd, upgradeColumns, computedUpgradeColumns()...)
 	cli.AddFleetFlag(cmd, &fleet, "show only this fleet's upgrade")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		all, err := collectUpgrades(cmd.Context(), c, fleet)

@@ -185,7 +185,7 @@ func certificateRows(t *cli.Table, items ...wire.ManagedCertificate) {
 }
 
 func certificatesList(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List automatically renewed certificates and their status",
 		Example: `  ecpctl certificates list
@@ -204,6 +204,7 @@ func certificatesList(env *cli.Env) *cobra.Command {
 			return nil
 		}),
 	}
+	return env.WithCSV(cmd, certificateColumns)
 }
 
 func certificatesDelete(env *cli.Env) *cobra.Command {

@@ -146,7 +146,7 @@ func keepUnnamed[T any](cmd *cobra.Command, flag string, value *T, old T) {
 }
 
 func issuersList(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "List the tenant's issuers",
 		Example: `  ecpctl issuers list`,
@@ -160,6 +160,7 @@ func issuersList(env *cli.Env) *cobra.Command {
 			return cli.ShowAll(env, all, err, issuerRows)
 		}),
 	}
+	return env.WithCSV(cmd, issuerColumns, cli.Computed("dns", dnsProvider))
 }
 
 // issuerRows writes a table of issuers. Scripts may rely on the first five columns being the only

@@ -78,6 +78,9 @@ func issuersGet(env *cli.Env, list *cobra.Command) *cobra.Command {
 		return err
 	})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *root && env.WantsCSV() {
+			return cli.Misuse("--root cannot be combined with -o csv, because it prints PEM")
+		}
 		if *root {
 			return printRoot(cmd, args)
 		}

@@ -34,7 +34,7 @@ a secret receive it. Secrets are not part of a revision: changes reach the proxi
 }
 
 func secretsList(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List the tenant's secrets with their expiry dates and allowed fleets",
 		Example: `  ecpctl secrets list
@@ -51,6 +51,7 @@ func secretsList(env *cli.Env) *cobra.Command {
 			})
 		}),
 	}
+	return env.WithCSV(cmd, secretColumns, cli.Computed("expires", secretExpiry))
 }
 
 // kindWithKeys returns the kind of a secret, followed by its first key names.

@@ -15,7 +15,7 @@ import (
 )
 
 func secretsHistory(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "history NAME",
 		Short: "List previous versions of a secret, newest first",
 		Long: `List previous versions of a secret with their certificate fingerprints, but not their contents. A
@@ -40,6 +40,7 @@ control plane needs in order to roll back to that version.`,
 			})
 		}),
 	}
+	return env.WithCSV(cmd, pastSecretColumns, cli.Computed("expires", pastSecretExpiry))
 }
 
 func secretsRollback(env *cli.Env) *cobra.Command {

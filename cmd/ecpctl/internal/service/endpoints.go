@@ -56,6 +56,7 @@ func endpointsList(env *cli.Env) *cobra.Command {
 			})
 		}),
 	}
+	env.WithCSV(cmd, endpointsColumns, cli.Computed("endpoints", endpointCount))
 	cmd.Flags().BoolVar(&deleted, "deleted", false, "list the services whose endpoints were deleted, and their last known endpoints")
 	return cmd
 }

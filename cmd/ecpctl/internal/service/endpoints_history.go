@@ -13,7 +13,7 @@ import (
 )
 
 func endpointsHistory(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "history SERVICE",
 		Short: "List previous versions of a service's endpoints, newest first",
 		Long: `List previous versions of a service's endpoints. The history keeps the last ten versions and, for
@@ -33,6 +33,7 @@ their history.`,
 			})
 		}),
 	}
+	return env.WithCSV(cmd, pastEndpointsColumns)
 }
 
 func endpointsDiff(env *cli.Env) *cobra.Command {

@@ -41,12 +41,13 @@ The registry's network must be allowed by the control plane's --source-networks 
 			return env.ShowResult(s, err, func(t *cli.Table) { sourceDetail(t, s) })
 		}),
 	}
+	env.WithCSV(cmd, sourceColumns, computedSourceColumns()...)
 	cmd.AddCommand(sourcesList(env), sourcesApply(env), sourcesRelease(env), sourcesDelete(env))
 	return env.AddVerbs(cmd)
 }
 
 func sourcesList(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "List the tenant's sources",
 		Example: `  ecpctl sources list`,
@@ -55,6 +56,7 @@ func sourcesList(env *cli.Env) *cobra.Command {
 			return listSources(cmd.Context(), env, c)
 		}),
 	}
+	return env.WithCSV(cmd, sourceColumns, computedSourceColumns()...)
 }
 
 func listSources(ctx context.Context, env *cli.Env, c *client.Client) error {

@@ -54,6 +54,7 @@ func LogsCommand(env *cli.Env) *cobra.Command {
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.SiteHosts)),
 	}
+	env.WithCSV(cmd, requestColumns)
 	cli.AddDefaultedFleetFlag(cmd, &fleet, "fleet whose requests to show")
 	flags := cmd.Flags()
 	flags.StringVar(&o.Status, "status", "", "show only this `STATUS`, such as 404, or this class, such as 5xx")
@@ -142,7 +143,7 @@ func showLog(env *cli.Env, log *wire.RequestLog, o client.RequestLogOptions) err
 			t.Row(requestCells(&r)...)
 		}
 	})
-	if len(log.Items) == o.Limit && env.WantsTable() {
+	if len(log.Items) == o.Limit && (env.WantsTable() || env.WantsCSV()) {
 		env.Note("Showing the newest %d; use filters or --limit to see others.", o.Limit)
 	}
 	for _, note := range logNotes(log) {
@@ -233,6 +234,11 @@ func followLog(ctx context.Context, env *cli.Env, c *client.Client, fleet string
 
 // printRequests prints each request separately, oldest first.
 func printRequests(env *cli.Env, items []wire.LoggedRequest) error {
+	if env.WantsCSV() {
+		rows := slices.Clone(items)
+		slices.Reverse(rows)
+		return env.WriteCSV(rows)
+	}
 	for _, r := range slices.Backward(items) {
 		var err error
 		switch env.Output {

@@ -51,6 +51,7 @@ func SitesCommand(env *cli.Env) *cobra.Command {
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.SiteHosts)),
 	}
+	env.WithCSV(cmd, siteColumns, cli.Computed("more_endpoints", moreEndpoints))
 	cli.AddFleetFlag(cmd, &q.Fleet, "show only this fleet's sites")
 	flags := cmd.Flags()
 	flags.BoolVarP(&watch, "watch", "w", false, "refresh every two seconds; with -o json, print one line each time")
@@ -95,6 +96,9 @@ func SitesCommand(env *cli.Env) *cobra.Command {
 		}
 		if err == nil && len(all.Items) == 0 && q.Host != "" {
 			defer noteSimilarSite(cmd.Context(), env, c, q.Fleet, q.Host)
+		}
+		if err == nil {
+			warnOfOmittedSites(env, all)
 		}
 		return env.ShowResult(all, err, func(t *cli.Table) { printSites(t, all, q) })
 	})
@@ -169,12 +173,18 @@ func collectSites(ctx context.Context, c *client.Client, q client.SitesQuery, li
 	return all, nil
 }
 
-func printSites(t *cli.Table, all *wire.Sites, q client.SitesQuery) {
-	for _, text := range cli.MissingNodes(all.Missing) {
-		t.Line("Warning: %s", text)
-	}
+// siteWarnings returns the reasons why sites or their traffic are missing from a list.
+func siteWarnings(all *wire.Sites) []string {
+	warnings := cli.MissingNodes(all.Missing)
 	for _, fleet := range all.Truncated {
-		t.Line("Warning: some sites of fleet %s are left out, because its configuration is too large", cli.Clean(fleet))
+		warnings = append(warnings, "some sites of fleet "+cli.Clean(fleet)+" are left out, because its configuration is too large")
+	}
+	return warnings
+}
+
+func printSites(t *cli.Table, all *wire.Sites, q client.SitesQuery) {
+	for _, text := range siteWarnings(all) {
+		t.Line("Warning: %s", text)
 	}
 	switch {
 	case len(all.Items) == 0 && q.Host+q.Search != "":
