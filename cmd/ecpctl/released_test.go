@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/deploy/released"
 )
@@ -22,7 +24,23 @@ func TestReleasedCommands(t *testing.T) {
 	} {
 		facts = append(facts, fmt.Sprintf("ecpctl: exit code %d, %s", code, outcome))
 	}
-	released.Check(t, "../../deploy/released/interfaces/ecpctl.txt", facts)
+	released.Check(t, "../../deploy/released/interfaces/ecpctl.txt", append(facts, csvColumnFacts()...))
+}
+
+// csvColumnFacts records the position of each CSV column, so that new ones can only be appended.
+func csvColumnFacts() (facts []string) {
+	everyCommand(newRoot(), func(cmd *cobra.Command) {
+		inheritsColumns := cmd.Annotations[cli.SameAs] != "" || cmd.Name() == "get"
+		list := cli.Verb(cmd, "list")
+		hasOwnList := list != nil && list.Annotations[cli.SameAs] == ""
+		if inheritsColumns || hasOwnList {
+			return
+		}
+		for i, name := range strings.Fields(cmd.Annotations[cli.CSVColumns]) {
+			facts = append(facts, fmt.Sprintf("%s: CSV column %02d is %s", cmd.CommandPath(), i+1, name))
+		}
+	})
+	return facts
 }
 
 // TestReleasedBootstraps keeps what bootstrap prints: proxies use it for years. internal/test/e2e starts a proxy with each.
