@@ -128,9 +128,7 @@ func plainValue(value any) string {
 // escapeCell makes text safe for spreadsheets and terminals. An apostrophe precedes a possible
 // formula, and control characters other than line breaks and tabs are replaced.
 func escapeCell(text string) string {
-	if mayBeFormula(text) {
-		text = "'" + text
-	}
+	text = strings.ReplaceAll(text, "\r\n", "\n")
 	return strings.Map(func(r rune) rune {
 		switch {
 		case r == '\n' || r == '\t':
@@ -141,17 +139,36 @@ func escapeCell(text string) string {
 			return unicode.ReplacementChar
 		}
 		return r
-	}, strings.ReplaceAll(text, "\r\n", "\n"))
+	}, escapeFormulas(text))
+}
+
+// escapeFormulas puts an apostrophe wherever a cell could start with a formula. That includes places
+// inside the text: in many locales, a spreadsheet splits lines at semicolons or tabs instead of
+// commas, and then ignores the quotes around the field.
+func escapeFormulas(text string) string {
+	var out strings.Builder
+	for text != "" {
+		end := len(text)
+		if i := strings.IndexAny(text, ";\t\r\n"); i >= 0 {
+			end = i + 1
+		}
+		if mayBeFormula(text[:end]) {
+			out.WriteByte('\'')
+		}
+		out.WriteString(text[:end])
+		text = text[end:]
+	}
+	return out.String()
 }
 
 // mayBeFormula reports whether a spreadsheet might evaluate text. Some trim invisible characters
-// first, and those in East Asian locales accept the full-width forms of the operators.
+// or quotes first, and those in East Asian locales accept the operators' full-width forms.
 func mayBeFormula(text string) bool {
 	for _, r := range text {
 		if strings.ContainsRune("=+-@＝＋－＠\t\r\n", r) {
 			return true
 		}
-		if !unicode.In(r, unicode.White_Space, unicode.Cf) {
+		if r != '"' && !unicode.In(r, unicode.White_Space, unicode.Cf) {
 			return false
 		}
 	}
