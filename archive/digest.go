@@ -23,7 +23,8 @@ import (
 // When the status of a proxy changes, fleet_days gets the time that it has spent in the old one. At
 // the end of a day this happens for all proxies, so past days are complete and a report adds only
 // the time since. If the outbox has collapsed changes of a proxy into one event, they count as one.
-// When events are missing, the proxies are copied from envoy_proxies.
+// When events are missing, the proxies are copied from envoy_proxies. Only the corrections in
+// digest_corrections.go change a past day.
 
 const (
 	// digestPage bounds the events of one transaction.
@@ -36,6 +37,8 @@ const (
 type position struct {
 	seq uint64
 	at  time.Time
+	// first is the log time at which the timeline's digest begins.
+	first time.Time
 }
 
 // digest is the work of one transaction.
@@ -105,8 +108,8 @@ func (d *digest) oldest(ctx context.Context) (more bool, err error) {
 func (d *digest) lock(ctx context.Context) (position, error) {
 	var seq int64
 	var pos position
-	err := d.tx.QueryRow(ctx, `SELECT seq, at FROM archive_digests WHERE cluster = $1 AND epoch = $2 FOR UPDATE`,
-		d.span.clusterID, d.span.epoch).Scan(&seq, &pos.at)
+	err := d.tx.QueryRow(ctx, `SELECT seq, at, first_at FROM archive_digests WHERE cluster = $1 AND epoch = $2 FOR UPDATE`,
+		d.span.clusterID, d.span.epoch).Scan(&seq, &pos.at, &pos.first)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return position{}, nil
 	}
@@ -118,7 +121,7 @@ const digestedEvents = `
 SELECT seq, at, tenant, fleet, kind, data FROM fleet_events
 WHERE cluster = $1 AND epoch = $2 AND seq > $3 AND seq <= $4 AND kind IN (
     'proxy_connected', 'proxy_disconnected', 'proxy_rejected', 'proxy_deleted', 'proxy_collapsed', 'convergence_recorded',
-    'tenant_deleted', 'time_rewound')
+    'proxies_retired', 'tenant_deleted', 'time_rewound')
     AND NOT data ? 'quarantined'
 ORDER BY seq LIMIT $5`
 
@@ -185,6 +188,7 @@ func (d *digest) begin(ctx context.Context, parent *span) (pos position, whole b
 		return pos, false, err
 	}
 	pos.seq = uint64(seq) - 1
+	pos.first = pos.at
 	_, err = d.tx.Exec(ctx, `INSERT INTO archive_digests (cluster, epoch, seq, at, first_at) VALUES ($1, $2, $3, $4, $4)`,
 		d.span.clusterID, d.span.epoch, int64(pos.seq), pos.at)
 	if err != nil || parent == nil {
@@ -229,6 +233,9 @@ type digestedData struct {
 		Revision uint64 `json:"revision"`
 	} `json:"rejection"`
 	converged
+	correction
+	// Proxies are the retired ones.
+	Proxies []string `json:"proxies"`
 	// Text is the whole event if jsonb could not hold it.
 	Text string `json:"text"`
 }

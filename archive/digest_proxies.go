@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/org/envoy-control-plane/fsm"
 )
 
 // status is the status of a proxy, and since when it has it.
@@ -21,12 +23,43 @@ type status struct {
 type statusTimes struct {
 	proxies map[proxyKey]*status // nil: deleted, or never known
 	changed map[proxyKey]bool
-	spent   map[fleetBuild]*spent
+	spent   map[fleetDay]*spent
 }
 
 type fleetBuild struct{ tenant, fleet, build string }
 
+// fleetDay identifies a row of fleet_days.
+type fleetDay struct {
+	fleetBuild
+	day time.Time
+}
+
 type spent struct{ connected, disconnected time.Duration }
+
+// add counts a period as connected or disconnected, day by day. A sign of -1 subtracts it.
+func (l *statusTimes) add(by fleetBuild, p period, connected bool, sign time.Duration) {
+	for from := p.from; from.Before(p.to); {
+		row := fleetDay{fleetBuild: by, day: dayOf(from)}
+		to := earlier(p.to, row.day.AddDate(0, 0, 1))
+		if l.spent[row] == nil {
+			l.spent[row] = &spent{}
+		}
+		if connected {
+			l.spent[row].connected += sign * to.Sub(from)
+		} else {
+			l.spent[row].disconnected += sign * to.Sub(from)
+		}
+		from = to
+	}
+}
+
+// settle adds the time that a proxy has spent in its present status.
+func (l *statusTimes) settle(k proxyKey, at time.Time) {
+	s := l.proxies[k]
+	l.add(fleetBuild{k.tenant, s.fleet, s.build}, period{from: s.since, to: at}, s.connected, 1)
+	s.since = at
+	l.changed[k] = true
+}
 
 // set gives a proxy another status, nil to delete it, and adds the time that it spent in
 // the one before.
@@ -36,15 +69,7 @@ func (l *statusTimes) set(k proxyKey, next *status, at time.Time) {
 		return
 	}
 	if was != nil {
-		by := fleetBuild{k.tenant, was.fleet, was.build}
-		if l.spent[by] == nil {
-			l.spent[by] = &spent{}
-		}
-		if was.connected {
-			l.spent[by].connected += at.Sub(was.since)
-		} else {
-			l.spent[by].disconnected += at.Sub(was.since)
-		}
+		l.settle(k, at)
 	}
 	if next != nil {
 		next.since = at
@@ -59,6 +84,12 @@ func (l *statusTimes) apply(ev *digested) {
 			if k.tenant == ev.tenant {
 				l.set(k, nil, ev.at)
 			}
+		}
+		return
+	}
+	if ev.kind == kindProxiesRetired {
+		for _, id := range ev.data.Proxies {
+			l.set(proxyKey{ev.tenant, id}, nil, ev.at)
 		}
 		return
 	}
@@ -119,6 +150,10 @@ func (d *digest) digestDay(ctx context.Context, pos position, events []*digested
 			}
 		case "tenant_deleted":
 			deleted = append(deleted, ev.tenant)
+		case kindProxiesRetired:
+			for _, id := range ev.data.Proxies {
+				keys = append(keys, proxyKey{ev.tenant, id})
+			}
 		default:
 			keys = append(keys, proxyKey{ev.tenant, ev.data.Proxy})
 		}
@@ -130,13 +165,21 @@ func (d *digest) digestDay(ctx context.Context, pos position, events []*digested
 	if err != nil {
 		return err
 	}
+	corrections, err := d.prepareCorrections(ctx, pos, events)
+	if err != nil {
+		return err
+	}
 	for _, ev := range events {
+		corrections.apply(l, ev)
 		l.apply(ev)
 	}
-	return d.storeStatus(ctx, l, day)
+	return d.storeStatus(ctx, l)
 }
 
-const kindTimeRewound = "time_rewound"
+const (
+	kindTimeRewound    = "time_rewound"
+	kindProxiesRetired = "proxies_retired"
+)
 
 // rewind discards what was aggregated for the days after a rewind of the log time, which would otherwise
 // be counted twice when they really come. Every status that began after the rewind begins with it.
@@ -176,7 +219,7 @@ const statusOfKeys = `unnest($3::text[], $4::text[]) AS k (tenant, proxy), LATER
 
 // readStatus reads the status of proxies, and of all that tenants have.
 func (d *digest) readStatus(ctx context.Context, keys []proxyKey, tenantsOf []string) (*statusTimes, error) {
-	l := &statusTimes{proxies: map[proxyKey]*status{}, changed: map[proxyKey]bool{}, spent: map[fleetBuild]*spent{}}
+	l := &statusTimes{proxies: map[proxyKey]*status{}, changed: map[proxyKey]bool{}, spent: map[fleetDay]*spent{}}
 	tenants, ids := columns(keys)
 	rows, err := d.tx.Query(ctx, `SELECT s.tenant, s.proxy, fleet, build, connected, since FROM `+statusOfKeys+`
 		UNION SELECT tenant, proxy, fleet, build, connected, since FROM proxy_status
@@ -203,7 +246,7 @@ func columns(keys []proxyKey) (tenants, ids []string) {
 }
 
 // storeStatus stores the changed status of proxies, and the times.
-func (d *digest) storeStatus(ctx context.Context, l *statusTimes, day time.Time) error {
+func (d *digest) storeStatus(ctx context.Context, l *statusTimes) error {
 	var gone, kept []proxyKey
 	var fleets, builds []string
 	var connected []bool
@@ -233,22 +276,24 @@ func (d *digest) storeStatus(ctx context.Context, l *statusTimes, day time.Time)
 	if err != nil {
 		return fmt.Errorf("store proxies: %w", err)
 	}
-	return d.storeTimes(ctx, l, day)
+	return d.storeTimes(ctx, l)
 }
 
-func (d *digest) storeTimes(ctx context.Context, l *statusTimes, day time.Time) error {
+func (d *digest) storeTimes(ctx context.Context, l *statusTimes) error {
 	var tenants, fleets, builds []string
 	var connected, disconnected []int64
+	var days []time.Time
 	for by, s := range l.spent {
+		days = append(days, by.day)
 		tenants, fleets, builds = append(tenants, by.tenant), append(fleets, by.fleet), append(builds, by.build)
 		connected, disconnected = append(connected, s.connected.Microseconds()), append(disconnected, s.disconnected.Microseconds())
 	}
 	_, err := d.tx.Exec(ctx, `INSERT INTO fleet_days AS f (cluster, epoch, tenant, day, fleet, build, connected_us, disconnected_us)
-		SELECT $1, $2, t.tenant, $3, t.fleet, t.build, t.c, t.d
-		FROM unnest($4::text[], $5::text[], $6::text[], $7::bigint[], $8::bigint[]) AS t (tenant, fleet, build, c, d)
+		SELECT $1, $2, t.tenant, t.day, t.fleet, t.build, t.c, t.d
+		FROM unnest($3::date[], $4::text[], $5::text[], $6::text[], $7::bigint[], $8::bigint[]) AS t (day, tenant, fleet, build, c, d)
 		ON CONFLICT (cluster, epoch, tenant, day, fleet, build) DO UPDATE SET
 			connected_us = f.connected_us + excluded.connected_us, disconnected_us = f.disconnected_us + excluded.disconnected_us`,
-		d.span.clusterID, d.span.epoch, day, tenants, fleets, builds, connected, disconnected)
+		d.span.clusterID, d.span.epoch, days, tenants, fleets, builds, connected, disconnected)
 	if err != nil {
 		return fmt.Errorf("store daily aggregates: %w", err)
 	}
@@ -292,6 +337,7 @@ func (d *digest) resync(ctx context.Context, at time.Time) error {
 	if err != nil {
 		return err
 	}
+	st := d.cluster.State()
 	next := map[proxyKey]*status{}
 	var keys []proxyKey
 	var k proxyKey
@@ -299,7 +345,7 @@ func (d *digest) resync(ctx context.Context, at time.Time) error {
 	var connected *bool
 	_, err = pgx.ForEachRow(rows, []any{&k.tenant, &k.id, &fleet, &build, &connected}, func() error {
 		keys, next[k] = append(keys, k), nil
-		if fleet != nil {
+		if fleet != nil && (*connected || !retired(st, k)) {
 			next[k] = &status{fleet: *fleet, build: *build, connected: *connected}
 		}
 		return nil
@@ -314,5 +360,11 @@ func (d *digest) resync(ctx context.Context, at time.Time) error {
 	for _, k := range keys {
 		l.set(k, next[k], at)
 	}
-	return d.storeStatus(ctx, l, dayOf(at))
+	return d.storeStatus(ctx, l)
+}
+
+// retired reports whether a proxy is not expected to return. envoy_proxies does not say so.
+func retired(st *fsm.State, k proxyKey) bool {
+	p, _ := st.Proxy(k.tenant, k.id)
+	return p.GetRetiredAt() != 0
 }

@@ -14,7 +14,7 @@ import (
 // maxSeq is above every sequence.
 const maxSeq = math.MaxInt64
 
-// changes selects the events that proxies did not cause. The condition must be the same as in the
+// changes selects the events that proxies did not cause. The list of kinds must be the same as in the
 // partial index. Log time never goes back, so (at, seq) has the order of seq: one index serves the
 // range, the order and the page.
 const changes = `
@@ -24,7 +24,8 @@ SELECT epoch, seq, log_index, at, fleet, kind, by, coalesce(jsonb_array_length(d
 FROM fleet_events
 WHERE cluster = $1 AND epoch = $2 AND tenant = $3 AND at >= $4 AND at < $10 AND (at, seq) < ($5, $6) AND seq BETWEEN $7 AND $8
   AND kind NOT IN ('proxy_connected', 'proxy_disconnected', 'proxy_rejected', 'proxy_recovered',
-      'proxy_deleted', 'proxy_collapsed', 'convergence_recorded')`
+      'proxy_deleted', 'proxy_collapsed', 'convergence_recorded')
+  AND kind <> 'proxies_retired'`
 
 // Changes reports who changed what and when, newest first.
 func (a *Archive) Changes(ctx context.Context, tenant string, query wire.ReportQuery) (*wire.Report[wire.ReportedChange], error) {

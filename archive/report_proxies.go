@@ -180,6 +180,9 @@ func average(period time.Time, interval string, from, to time.Time, name string,
 	if to.Before(p.to) {
 		p.to = to
 	}
+	// A correction right after a gap in the events can subtract time that was never added.
+	connected = max(connected, 0)
+	disconnected = max(disconnected, 0)
 	if length := p.to.Sub(p.from).Microseconds(); length > 0 {
 		p.connected, p.disconnected = float64(connected)/float64(length), float64(disconnected)/float64(length)
 	}

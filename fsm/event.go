@@ -83,6 +83,7 @@ func splitDocuments(object map[string]any, changed []*fsmpb.Change) {
 var timeFields = map[protoreflect.Name]bool{
 	"at": true, "since": true, "node_start": true, "first_seen": true, "changed_at": true,
 	"not_before": true, "not_after": true, "committed_at": true, "expires_at": true, "previous_time": true,
+	"opened_at": true, "ended_at": true, "retired_at": true,
 }
 
 // plain returns a message as a map for encoding/json, without the fields that have no

@@ -169,7 +169,7 @@ func isProxyEvent(ev *fsmpb.Event) bool {
 	switch ev.Data.(type) {
 	case *fsmpb.Event_ProxyConnected, *fsmpb.Event_ProxyDisconnected,
 		*fsmpb.Event_ProxyRejected, *fsmpb.Event_ProxyRecovered, *fsmpb.Event_ConvergenceRecorded,
-		*fsmpb.Event_EndpointsDiscovered, *fsmpb.Event_ProxyCrashed:
+		*fsmpb.Event_EndpointsDiscovered, *fsmpb.Event_ProxyCrashed, *fsmpb.Event_ProxiesRetired:
 		return true
 	}
 	return false

@@ -43,7 +43,7 @@ func clusterCommands() []*fsmpb.Command {
 		recordCrash("a", "m1", "1"), removeAgent("a", ""), revokeJoinToken("k", "edge"), redeem("i", "n2", 1<<62),
 		verdict("edge", 2, 0, fsmpb.RolloutVerdict_ADVANCE),
 		{Op: &fsmpb.Command_PutPart{PutPart: &fsmpb.PutPart{Id: []byte("a"), Parts: 2}}}, // the last one is refused
-		recordRevert("e1", "e2", 1, 0),
+		retire(1<<62, "p1"), recordRevert("e1", "e2", 1, 0),
 	}
 }
 

@@ -55,6 +55,7 @@ type Event struct {
 	//	*Event_ProxyRejected
 	//	*Event_ProxyRecovered
 	//	*Event_ProxyDeleted
+	//	*Event_ProxiesRetired
 	//	*Event_ProxyCollapsed
 	//	*Event_ArchiveConfigured
 	//	*Event_SecretPut
@@ -313,6 +314,15 @@ func (x *Event) GetProxyDeleted() *ProxyDeleted {
 	if x != nil {
 		if x, ok := x.Data.(*Event_ProxyDeleted); ok {
 			return x.ProxyDeleted
+		}
+	}
+	return nil
+}
+
+func (x *Event) GetProxiesRetired() *ProxiesRetired {
+	if x != nil {
+		if x, ok := x.Data.(*Event_ProxiesRetired); ok {
+			return x.ProxiesRetired
 		}
 	}
 	return nil
@@ -775,6 +785,10 @@ type Event_ProxyDeleted struct {
 	ProxyDeleted *ProxyDeleted `protobuf:"bytes,32,opt,name=proxy_deleted,json=proxyDeleted,proto3,oneof"`
 }
 
+type Event_ProxiesRetired struct {
+	ProxiesRetired *ProxiesRetired `protobuf:"bytes,82,opt,name=proxies_retired,json=proxiesRetired,proto3,oneof"`
+}
+
 type Event_ProxyCollapsed struct {
 	// Several events of one proxy, replaced by one with its present state, because the outbox's
 	// share for proxies was full.
@@ -979,6 +993,8 @@ func (*Event_ProxyRejected) isEvent_Data() {}
 func (*Event_ProxyRecovered) isEvent_Data() {}
 
 func (*Event_ProxyDeleted) isEvent_Data() {}
+
+func (*Event_ProxiesRetired) isEvent_Data() {}
 
 func (*Event_ProxyCollapsed) isEvent_Data() {}
 
@@ -1647,12 +1663,20 @@ func (x *SecretDeleted) GetName() string {
 }
 
 type ProxyConnected struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Proxy         string                 `protobuf:"bytes,1,opt,name=proxy,proto3" json:"proxy,omitempty"`
-	Stream        *Stream                `protobuf:"bytes,2,opt,name=stream,proto3" json:"stream,omitempty"`
-	Build         string                 `protobuf:"bytes,3,opt,name=build,proto3" json:"build,omitempty"`
-	Locality      *Locality              `protobuf:"bytes,4,opt,name=locality,proto3" json:"locality,omitempty"`
-	Labels        map[string]string      `protobuf:"bytes,5,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Proxy    string                 `protobuf:"bytes,1,opt,name=proxy,proto3" json:"proxy,omitempty"`
+	Stream   *Stream                `protobuf:"bytes,2,opt,name=stream,proto3" json:"stream,omitempty"`
+	Build    string                 `protobuf:"bytes,3,opt,name=build,proto3" json:"build,omitempty"`
+	Locality *Locality              `protobuf:"bytes,4,opt,name=locality,proto3" json:"locality,omitempty"`
+	Labels   map[string]string      `protobuf:"bytes,5,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The remaining fields are set from LevelAvailability on. opened_at is when the stream opened, if that
+	// was well before this event. other_streams then counts the proxy's other recorded streams.
+	OpenedAt     int64  `protobuf:"varint,6,opt,name=opened_at,json=openedAt,proto3" json:"opened_at,omitempty"`
+	OtherStreams uint32 `protobuf:"varint,7,opt,name=other_streams,json=otherStreams,proto3" json:"other_streams,omitempty"`
+	// When the proxy was retired, if it has returned after all.
+	RetiredAt int64 `protobuf:"varint,8,opt,name=retired_at,json=retiredAt,proto3" json:"retired_at,omitempty"`
+	// The proxy's build until now, if it differs.
+	PreviousBuild string `protobuf:"bytes,9,opt,name=previous_build,json=previousBuild,proto3" json:"previous_build,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1722,13 +1746,43 @@ func (x *ProxyConnected) GetLabels() map[string]string {
 	return nil
 }
 
+func (x *ProxyConnected) GetOpenedAt() int64 {
+	if x != nil {
+		return x.OpenedAt
+	}
+	return 0
+}
+
+func (x *ProxyConnected) GetOtherStreams() uint32 {
+	if x != nil {
+		return x.OtherStreams
+	}
+	return 0
+}
+
+func (x *ProxyConnected) GetRetiredAt() int64 {
+	if x != nil {
+		return x.RetiredAt
+	}
+	return 0
+}
+
+func (x *ProxyConnected) GetPreviousBuild() string {
+	if x != nil {
+		return x.PreviousBuild
+	}
+	return ""
+}
+
 type ProxyDisconnected struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Proxy  string                 `protobuf:"bytes,1,opt,name=proxy,proto3" json:"proxy,omitempty"`
 	Stream *Stream                `protobuf:"bytes,2,opt,name=stream,proto3" json:"stream,omitempty"`
 	Reason string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Streams that the proxy still has.
-	StreamsLeft   uint32 `protobuf:"varint,4,opt,name=streams_left,json=streamsLeft,proto3" json:"streams_left,omitempty"`
+	StreamsLeft uint32 `protobuf:"varint,4,opt,name=streams_left,json=streamsLeft,proto3" json:"streams_left,omitempty"`
+	// From LevelAvailability on: the last sign of life of a lost node, with which the stream ended.
+	EndedAt       int64 `protobuf:"varint,5,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1787,6 +1841,13 @@ func (x *ProxyDisconnected) GetReason() string {
 func (x *ProxyDisconnected) GetStreamsLeft() uint32 {
 	if x != nil {
 		return x.StreamsLeft
+	}
+	return 0
+}
+
+func (x *ProxyDisconnected) GetEndedAt() int64 {
+	if x != nil {
+		return x.EndedAt
 	}
 	return 0
 }
@@ -1947,6 +2008,50 @@ func (x *ProxyDeleted) GetProxy() string {
 	return ""
 }
 
+type ProxiesRetired struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Proxies       []string               `protobuf:"bytes,1,rep,name=proxies,proto3" json:"proxies,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProxiesRetired) Reset() {
+	*x = ProxiesRetired{}
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProxiesRetired) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProxiesRetired) ProtoMessage() {}
+
+func (x *ProxiesRetired) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProxiesRetired.ProtoReflect.Descriptor instead.
+func (*ProxiesRetired) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ProxiesRetired) GetProxies() []string {
+	if x != nil {
+		return x.Proxies
+	}
+	return nil
+}
+
 type ProxyCollapsed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Proxy         string                 `protobuf:"bytes,1,opt,name=proxy,proto3" json:"proxy,omitempty"`
@@ -1959,7 +2064,7 @@ type ProxyCollapsed struct {
 
 func (x *ProxyCollapsed) Reset() {
 	*x = ProxyCollapsed{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[17]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1971,7 +2076,7 @@ func (x *ProxyCollapsed) String() string {
 func (*ProxyCollapsed) ProtoMessage() {}
 
 func (x *ProxyCollapsed) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[17]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1984,7 +2089,7 @@ func (x *ProxyCollapsed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyCollapsed.ProtoReflect.Descriptor instead.
 func (*ProxyCollapsed) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{17}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ProxyCollapsed) GetProxy() string {
@@ -2024,7 +2129,7 @@ type ArchiveConfigured struct {
 
 func (x *ArchiveConfigured) Reset() {
 	*x = ArchiveConfigured{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[18]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2036,7 +2141,7 @@ func (x *ArchiveConfigured) String() string {
 func (*ArchiveConfigured) ProtoMessage() {}
 
 func (x *ArchiveConfigured) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[18]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2049,7 +2154,7 @@ func (x *ArchiveConfigured) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveConfigured.ProtoReflect.Descriptor instead.
 func (*ArchiveConfigured) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{18}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ArchiveConfigured) GetSettings() *ArchiveSettings {
@@ -2076,7 +2181,7 @@ type StateRestored struct {
 
 func (x *StateRestored) Reset() {
 	*x = StateRestored{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[19]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2088,7 +2193,7 @@ func (x *StateRestored) String() string {
 func (*StateRestored) ProtoMessage() {}
 
 func (x *StateRestored) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[19]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2101,7 +2206,7 @@ func (x *StateRestored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateRestored.ProtoReflect.Descriptor instead.
 func (*StateRestored) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{19}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *StateRestored) GetIdentity() *Identity {
@@ -2148,7 +2253,7 @@ type StateReverted struct {
 
 func (x *StateReverted) Reset() {
 	*x = StateReverted{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[20]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2160,7 +2265,7 @@ func (x *StateReverted) String() string {
 func (*StateReverted) ProtoMessage() {}
 
 func (x *StateReverted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[20]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2173,7 +2278,7 @@ func (x *StateReverted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateReverted.ProtoReflect.Descriptor instead.
 func (*StateReverted) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{20}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *StateReverted) GetIdentity() *Identity {
@@ -2193,7 +2298,7 @@ type ReadOnlySet struct {
 
 func (x *ReadOnlySet) Reset() {
 	*x = ReadOnlySet{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[21]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2205,7 +2310,7 @@ func (x *ReadOnlySet) String() string {
 func (*ReadOnlySet) ProtoMessage() {}
 
 func (x *ReadOnlySet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[21]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2218,7 +2323,7 @@ func (x *ReadOnlySet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnlySet.ProtoReflect.Descriptor instead.
 func (*ReadOnlySet) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{21}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReadOnlySet) GetReadOnly() bool {
@@ -2245,7 +2350,7 @@ type TimeRewound struct {
 
 func (x *TimeRewound) Reset() {
 	*x = TimeRewound{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2257,7 +2362,7 @@ func (x *TimeRewound) String() string {
 func (*TimeRewound) ProtoMessage() {}
 
 func (x *TimeRewound) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2270,7 +2375,7 @@ func (x *TimeRewound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeRewound.ProtoReflect.Descriptor instead.
 func (*TimeRewound) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{22}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TimeRewound) GetPreviousTime() int64 {
@@ -2289,7 +2394,7 @@ type LevelRaised struct {
 
 func (x *LevelRaised) Reset() {
 	*x = LevelRaised{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2301,7 +2406,7 @@ func (x *LevelRaised) String() string {
 func (*LevelRaised) ProtoMessage() {}
 
 func (x *LevelRaised) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2314,7 +2419,7 @@ func (x *LevelRaised) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LevelRaised.ProtoReflect.Descriptor instead.
 func (*LevelRaised) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{23}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LevelRaised) GetLevel() uint32 {
@@ -2338,7 +2443,7 @@ type MemberChanged struct {
 
 func (x *MemberChanged) Reset() {
 	*x = MemberChanged{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2350,7 +2455,7 @@ func (x *MemberChanged) String() string {
 func (*MemberChanged) ProtoMessage() {}
 
 func (x *MemberChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2363,7 +2468,7 @@ func (x *MemberChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberChanged.ProtoReflect.Descriptor instead.
 func (*MemberChanged) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{24}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *MemberChanged) GetNode() string {
@@ -2413,7 +2518,7 @@ type LeaderElected struct {
 
 func (x *LeaderElected) Reset() {
 	*x = LeaderElected{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2425,7 +2530,7 @@ func (x *LeaderElected) String() string {
 func (*LeaderElected) ProtoMessage() {}
 
 func (x *LeaderElected) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2438,7 +2543,7 @@ func (x *LeaderElected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderElected.ProtoReflect.Descriptor instead.
 func (*LeaderElected) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{25}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LeaderElected) GetNode() string {
@@ -2471,7 +2576,7 @@ type BudgetSet struct {
 
 func (x *BudgetSet) Reset() {
 	*x = BudgetSet{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2483,7 +2588,7 @@ func (x *BudgetSet) String() string {
 func (*BudgetSet) ProtoMessage() {}
 
 func (x *BudgetSet) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2496,7 +2601,7 @@ func (x *BudgetSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BudgetSet.ProtoReflect.Descriptor instead.
 func (*BudgetSet) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{26}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *BudgetSet) GetBytes() uint64 {
@@ -2515,7 +2620,7 @@ type AccountPut struct {
 
 func (x *AccountPut) Reset() {
 	*x = AccountPut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2527,7 +2632,7 @@ func (x *AccountPut) String() string {
 func (*AccountPut) ProtoMessage() {}
 
 func (x *AccountPut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2540,7 +2645,7 @@ func (x *AccountPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccountPut.ProtoReflect.Descriptor instead.
 func (*AccountPut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{27}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AccountPut) GetThumbprint() string {
@@ -2560,7 +2665,7 @@ type IssuerPut struct {
 
 func (x *IssuerPut) Reset() {
 	*x = IssuerPut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2572,7 +2677,7 @@ func (x *IssuerPut) String() string {
 func (*IssuerPut) ProtoMessage() {}
 
 func (x *IssuerPut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2585,7 +2690,7 @@ func (x *IssuerPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerPut.ProtoReflect.Descriptor instead.
 func (*IssuerPut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{28}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *IssuerPut) GetName() string {
@@ -2611,7 +2716,7 @@ type IssuerDeleted struct {
 
 func (x *IssuerDeleted) Reset() {
 	*x = IssuerDeleted{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2623,7 +2728,7 @@ func (x *IssuerDeleted) String() string {
 func (*IssuerDeleted) ProtoMessage() {}
 
 func (x *IssuerDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2636,7 +2741,7 @@ func (x *IssuerDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerDeleted.ProtoReflect.Descriptor instead.
 func (*IssuerDeleted) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{29}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *IssuerDeleted) GetName() string {
@@ -2657,7 +2762,7 @@ type CertificatePut struct {
 
 func (x *CertificatePut) Reset() {
 	*x = CertificatePut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +2774,7 @@ func (x *CertificatePut) String() string {
 func (*CertificatePut) ProtoMessage() {}
 
 func (x *CertificatePut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +2787,7 @@ func (x *CertificatePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificatePut.ProtoReflect.Descriptor instead.
 func (*CertificatePut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{30}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CertificatePut) GetName() string {
@@ -2715,7 +2820,7 @@ type CertificateDeleted struct {
 
 func (x *CertificateDeleted) Reset() {
 	*x = CertificateDeleted{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2727,7 +2832,7 @@ func (x *CertificateDeleted) String() string {
 func (*CertificateDeleted) ProtoMessage() {}
 
 func (x *CertificateDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2740,7 +2845,7 @@ func (x *CertificateDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateDeleted.ProtoReflect.Descriptor instead.
 func (*CertificateDeleted) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{31}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CertificateDeleted) GetName() string {
@@ -2761,7 +2866,7 @@ type CertificateFailed struct {
 
 func (x *CertificateFailed) Reset() {
 	*x = CertificateFailed{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2773,7 +2878,7 @@ func (x *CertificateFailed) String() string {
 func (*CertificateFailed) ProtoMessage() {}
 
 func (x *CertificateFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2786,7 +2891,7 @@ func (x *CertificateFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateFailed.ProtoReflect.Descriptor instead.
 func (*CertificateFailed) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{32}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CertificateFailed) GetName() string {
@@ -2816,7 +2921,7 @@ type SourcePut struct {
 
 func (x *SourcePut) Reset() {
 	*x = SourcePut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2828,7 +2933,7 @@ func (x *SourcePut) String() string {
 func (*SourcePut) ProtoMessage() {}
 
 func (x *SourcePut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2841,7 +2946,7 @@ func (x *SourcePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourcePut.ProtoReflect.Descriptor instead.
 func (*SourcePut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{33}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SourcePut) GetName() string {
@@ -2881,7 +2986,7 @@ type SourceDeleted struct {
 
 func (x *SourceDeleted) Reset() {
 	*x = SourceDeleted{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2893,7 +2998,7 @@ func (x *SourceDeleted) String() string {
 func (*SourceDeleted) ProtoMessage() {}
 
 func (x *SourceDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2906,7 +3011,7 @@ func (x *SourceDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceDeleted.ProtoReflect.Descriptor instead.
 func (*SourceDeleted) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SourceDeleted) GetName() string {
@@ -2925,7 +3030,7 @@ type SourceReleased struct {
 
 func (x *SourceReleased) Reset() {
 	*x = SourceReleased{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2937,7 +3042,7 @@ func (x *SourceReleased) String() string {
 func (*SourceReleased) ProtoMessage() {}
 
 func (x *SourceReleased) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2950,7 +3055,7 @@ func (x *SourceReleased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceReleased.ProtoReflect.Descriptor instead.
 func (*SourceReleased) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SourceReleased) GetName() string {
@@ -2970,7 +3075,7 @@ type EndpointsDiscovered struct {
 
 func (x *EndpointsDiscovered) Reset() {
 	*x = EndpointsDiscovered{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2982,7 +3087,7 @@ func (x *EndpointsDiscovered) String() string {
 func (*EndpointsDiscovered) ProtoMessage() {}
 
 func (x *EndpointsDiscovered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2995,7 +3100,7 @@ func (x *EndpointsDiscovered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndpointsDiscovered.ProtoReflect.Descriptor instead.
 func (*EndpointsDiscovered) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *EndpointsDiscovered) GetSource() string {
@@ -3023,7 +3128,7 @@ type DiscoveredService struct {
 
 func (x *DiscoveredService) Reset() {
 	*x = DiscoveredService{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3035,7 +3140,7 @@ func (x *DiscoveredService) String() string {
 func (*DiscoveredService) ProtoMessage() {}
 
 func (x *DiscoveredService) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3048,7 +3153,7 @@ func (x *DiscoveredService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoveredService.ProtoReflect.Descriptor instead.
 func (*DiscoveredService) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{37}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DiscoveredService) GetService() string {
@@ -3079,7 +3184,7 @@ type SourceChanged struct {
 
 func (x *SourceChanged) Reset() {
 	*x = SourceChanged{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3091,7 +3196,7 @@ func (x *SourceChanged) String() string {
 func (*SourceChanged) ProtoMessage() {}
 
 func (x *SourceChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3104,7 +3209,7 @@ func (x *SourceChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceChanged.ProtoReflect.Descriptor instead.
 func (*SourceChanged) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SourceChanged) GetName() string {
@@ -3148,7 +3253,7 @@ type BindingPut struct {
 
 func (x *BindingPut) Reset() {
 	*x = BindingPut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3160,7 +3265,7 @@ func (x *BindingPut) String() string {
 func (*BindingPut) ProtoMessage() {}
 
 func (x *BindingPut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3173,7 +3278,7 @@ func (x *BindingPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindingPut.ProtoReflect.Descriptor instead.
 func (*BindingPut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *BindingPut) GetName() string {
@@ -3220,7 +3325,7 @@ type BindingDeleted struct {
 
 func (x *BindingDeleted) Reset() {
 	*x = BindingDeleted{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3232,7 +3337,7 @@ func (x *BindingDeleted) String() string {
 func (*BindingDeleted) ProtoMessage() {}
 
 func (x *BindingDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3245,7 +3350,7 @@ func (x *BindingDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindingDeleted.ProtoReflect.Descriptor instead.
 func (*BindingDeleted) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *BindingDeleted) GetName() string {
@@ -3266,7 +3371,7 @@ type TokenPut struct {
 
 func (x *TokenPut) Reset() {
 	*x = TokenPut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3278,7 +3383,7 @@ func (x *TokenPut) String() string {
 func (*TokenPut) ProtoMessage() {}
 
 func (x *TokenPut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3291,7 +3396,7 @@ func (x *TokenPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenPut.ProtoReflect.Descriptor instead.
 func (*TokenPut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *TokenPut) GetName() string {
@@ -3329,7 +3434,7 @@ type TokenRevoked struct {
 
 func (x *TokenRevoked) Reset() {
 	*x = TokenRevoked{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3341,7 +3446,7 @@ func (x *TokenRevoked) String() string {
 func (*TokenRevoked) ProtoMessage() {}
 
 func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3354,7 +3459,7 @@ func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoked.ProtoReflect.Descriptor instead.
 func (*TokenRevoked) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *TokenRevoked) GetName() string {
@@ -3396,7 +3501,7 @@ type CertificateRevoked struct {
 
 func (x *CertificateRevoked) Reset() {
 	*x = CertificateRevoked{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3408,7 +3513,7 @@ func (x *CertificateRevoked) String() string {
 func (*CertificateRevoked) ProtoMessage() {}
 
 func (x *CertificateRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3421,7 +3526,7 @@ func (x *CertificateRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateRevoked.ProtoReflect.Descriptor instead.
 func (*CertificateRevoked) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{43}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CertificateRevoked) GetFingerprint() string {
@@ -3463,7 +3568,7 @@ type RolloutMoved struct {
 
 func (x *RolloutMoved) Reset() {
 	*x = RolloutMoved{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3475,7 +3580,7 @@ func (x *RolloutMoved) String() string {
 func (*RolloutMoved) ProtoMessage() {}
 
 func (x *RolloutMoved) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3488,7 +3593,7 @@ func (x *RolloutMoved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutMoved.ProtoReflect.Descriptor instead.
 func (*RolloutMoved) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{44}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RolloutMoved) GetFrom() uint64 {
@@ -3545,7 +3650,7 @@ var File_fsm_fsmpb_event_proto protoreflect.FileDescriptor
 const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\n" +
 	"\x15fsm/fsmpb/event.proto\x12\n" +
-	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x15fsm/fsmpb/state.proto\x1a\x17fsm/fsmpb/upgrade.proto\"\x89 \n" +
+	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x15fsm/fsmpb/state.proto\x1a\x17fsm/fsmpb/upgrade.proto\"\xd0 \n" +
 	"\x05Event\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1d\n" +
 	"\n" +
@@ -3570,6 +3675,7 @@ const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\x0eproxy_rejected\x18\x1e \x01(\v2\x19.ecp.fsm.v1.ProxyRejectedH\x00R\rproxyRejected\x12E\n" +
 	"\x0fproxy_recovered\x18\x1f \x01(\v2\x1a.ecp.fsm.v1.ProxyRecoveredH\x00R\x0eproxyRecovered\x12?\n" +
 	"\rproxy_deleted\x18  \x01(\v2\x18.ecp.fsm.v1.ProxyDeletedH\x00R\fproxyDeleted\x12E\n" +
+	"\x0fproxies_retired\x18R \x01(\v2\x1a.ecp.fsm.v1.ProxiesRetiredH\x00R\x0eproxiesRetired\x12E\n" +
 	"\x0fproxy_collapsed\x18! \x01(\v2\x1a.ecp.fsm.v1.ProxyCollapsedH\x00R\x0eproxyCollapsed\x12N\n" +
 	"\x12archive_configured\x18\" \x01(\v2\x1d.ecp.fsm.v1.ArchiveConfiguredH\x00R\x11archiveConfigured\x126\n" +
 	"\n" +
@@ -3662,21 +3768,27 @@ const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\x04info\x18\x04 \x01(\v2\x16.ecp.fsm.v1.SecretInfoR\x04info\x12\x16\n" +
 	"\x06fleets\x18\x05 \x03(\tR\x06fleets\"#\n" +
 	"\rSecretDeleted\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\x95\x02\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x9d\x03\n" +
 	"\x0eProxyConnected\x12\x14\n" +
 	"\x05proxy\x18\x01 \x01(\tR\x05proxy\x12*\n" +
 	"\x06stream\x18\x02 \x01(\v2\x12.ecp.fsm.v1.StreamR\x06stream\x12\x14\n" +
 	"\x05build\x18\x03 \x01(\tR\x05build\x120\n" +
 	"\blocality\x18\x04 \x01(\v2\x14.ecp.fsm.v1.LocalityR\blocality\x12>\n" +
-	"\x06labels\x18\x05 \x03(\v2&.ecp.fsm.v1.ProxyConnected.LabelsEntryR\x06labels\x1a9\n" +
+	"\x06labels\x18\x05 \x03(\v2&.ecp.fsm.v1.ProxyConnected.LabelsEntryR\x06labels\x12\x1b\n" +
+	"\topened_at\x18\x06 \x01(\x03R\bopenedAt\x12#\n" +
+	"\rother_streams\x18\a \x01(\rR\fotherStreams\x12\x1d\n" +
+	"\n" +
+	"retired_at\x18\b \x01(\x03R\tretiredAt\x12%\n" +
+	"\x0eprevious_build\x18\t \x01(\tR\rpreviousBuild\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x90\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xab\x01\n" +
 	"\x11ProxyDisconnected\x12\x14\n" +
 	"\x05proxy\x18\x01 \x01(\tR\x05proxy\x12*\n" +
 	"\x06stream\x18\x02 \x01(\v2\x12.ecp.fsm.v1.StreamR\x06stream\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12!\n" +
-	"\fstreams_left\x18\x04 \x01(\rR\vstreamsLeft\"Z\n" +
+	"\fstreams_left\x18\x04 \x01(\rR\vstreamsLeft\x12\x19\n" +
+	"\bended_at\x18\x05 \x01(\x03R\aendedAt\"Z\n" +
 	"\rProxyRejected\x12\x14\n" +
 	"\x05proxy\x18\x01 \x01(\tR\x05proxy\x123\n" +
 	"\trejection\x18\x02 \x01(\v2\x15.ecp.fsm.v1.RejectionR\trejection\"]\n" +
@@ -3685,7 +3797,9 @@ const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\btype_url\x18\x02 \x01(\tR\atypeUrl\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\"$\n" +
 	"\fProxyDeleted\x12\x14\n" +
-	"\x05proxy\x18\x01 \x01(\tR\x05proxy\"\x95\x01\n" +
+	"\x05proxy\x18\x01 \x01(\tR\x05proxy\"*\n" +
+	"\x0eProxiesRetired\x12\x18\n" +
+	"\aproxies\x18\x01 \x03(\tR\aproxies\"\x95\x01\n" +
 	"\x0eProxyCollapsed\x12\x14\n" +
 	"\x05proxy\x18\x01 \x01(\tR\x05proxy\x12\x1c\n" +
 	"\tconnected\x18\x02 \x01(\bR\tconnected\x12\x18\n" +
@@ -3806,7 +3920,7 @@ func file_fsm_fsmpb_event_proto_rawDescGZIP() []byte {
 	return file_fsm_fsmpb_event_proto_rawDescData
 }
 
-var file_fsm_fsmpb_event_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_fsm_fsmpb_event_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_fsm_fsmpb_event_proto_goTypes = []any{
 	(*Event)(nil),               // 0: ecp.fsm.v1.Event
 	(*ClusterInitialized)(nil),  // 1: ecp.fsm.v1.ClusterInitialized
@@ -3825,64 +3939,65 @@ var file_fsm_fsmpb_event_proto_goTypes = []any{
 	(*ProxyRejected)(nil),       // 14: ecp.fsm.v1.ProxyRejected
 	(*ProxyRecovered)(nil),      // 15: ecp.fsm.v1.ProxyRecovered
 	(*ProxyDeleted)(nil),        // 16: ecp.fsm.v1.ProxyDeleted
-	(*ProxyCollapsed)(nil),      // 17: ecp.fsm.v1.ProxyCollapsed
-	(*ArchiveConfigured)(nil),   // 18: ecp.fsm.v1.ArchiveConfigured
-	(*StateRestored)(nil),       // 19: ecp.fsm.v1.StateRestored
-	(*StateReverted)(nil),       // 20: ecp.fsm.v1.StateReverted
-	(*ReadOnlySet)(nil),         // 21: ecp.fsm.v1.ReadOnlySet
-	(*TimeRewound)(nil),         // 22: ecp.fsm.v1.TimeRewound
-	(*LevelRaised)(nil),         // 23: ecp.fsm.v1.LevelRaised
-	(*MemberChanged)(nil),       // 24: ecp.fsm.v1.MemberChanged
-	(*LeaderElected)(nil),       // 25: ecp.fsm.v1.LeaderElected
-	(*BudgetSet)(nil),           // 26: ecp.fsm.v1.BudgetSet
-	(*AccountPut)(nil),          // 27: ecp.fsm.v1.AccountPut
-	(*IssuerPut)(nil),           // 28: ecp.fsm.v1.IssuerPut
-	(*IssuerDeleted)(nil),       // 29: ecp.fsm.v1.IssuerDeleted
-	(*CertificatePut)(nil),      // 30: ecp.fsm.v1.CertificatePut
-	(*CertificateDeleted)(nil),  // 31: ecp.fsm.v1.CertificateDeleted
-	(*CertificateFailed)(nil),   // 32: ecp.fsm.v1.CertificateFailed
-	(*SourcePut)(nil),           // 33: ecp.fsm.v1.SourcePut
-	(*SourceDeleted)(nil),       // 34: ecp.fsm.v1.SourceDeleted
-	(*SourceReleased)(nil),      // 35: ecp.fsm.v1.SourceReleased
-	(*EndpointsDiscovered)(nil), // 36: ecp.fsm.v1.EndpointsDiscovered
-	(*DiscoveredService)(nil),   // 37: ecp.fsm.v1.DiscoveredService
-	(*SourceChanged)(nil),       // 38: ecp.fsm.v1.SourceChanged
-	(*BindingPut)(nil),          // 39: ecp.fsm.v1.BindingPut
-	(*BindingDeleted)(nil),      // 40: ecp.fsm.v1.BindingDeleted
-	(*TokenPut)(nil),            // 41: ecp.fsm.v1.TokenPut
-	(*TokenRevoked)(nil),        // 42: ecp.fsm.v1.TokenRevoked
-	(*CertificateRevoked)(nil),  // 43: ecp.fsm.v1.CertificateRevoked
-	(*RolloutMoved)(nil),        // 44: ecp.fsm.v1.RolloutMoved
-	nil,                         // 45: ecp.fsm.v1.TenantPut.LabelsEntry
-	nil,                         // 46: ecp.fsm.v1.FleetPut.LabelsEntry
-	nil,                         // 47: ecp.fsm.v1.ProxyConnected.LabelsEntry
-	(*Origin)(nil),              // 48: ecp.fsm.v1.Origin
-	(*JoinTokenPut)(nil),        // 49: ecp.fsm.v1.JoinTokenPut
-	(*JoinTokenRevoked)(nil),    // 50: ecp.fsm.v1.JoinTokenRevoked
-	(*AgentJoined)(nil),         // 51: ecp.fsm.v1.AgentJoined
-	(*AgentRemoved)(nil),        // 52: ecp.fsm.v1.AgentRemoved
-	(*AgentDrained)(nil),        // 53: ecp.fsm.v1.AgentDrained
-	(*ProxyCrashed)(nil),        // 54: ecp.fsm.v1.ProxyCrashed
-	(*InvitationRedeemed)(nil),  // 55: ecp.fsm.v1.InvitationRedeemed
-	(*UpgradeMoved)(nil),        // 56: ecp.fsm.v1.UpgradeMoved
-	(*Convergence)(nil),         // 57: ecp.fsm.v1.Convergence
-	(*Resource)(nil),            // 58: ecp.fsm.v1.Resource
-	(*Identity)(nil),            // 59: ecp.fsm.v1.Identity
-	(*FleetSettings)(nil),       // 60: ecp.fsm.v1.FleetSettings
-	(*Change)(nil),              // 61: ecp.fsm.v1.Change
-	(*SecretInfo)(nil),          // 62: ecp.fsm.v1.SecretInfo
-	(*Stream)(nil),              // 63: ecp.fsm.v1.Stream
-	(*Locality)(nil),            // 64: ecp.fsm.v1.Locality
-	(*Rejection)(nil),           // 65: ecp.fsm.v1.Rejection
-	(*ArchiveSettings)(nil),     // 66: ecp.fsm.v1.ArchiveSettings
-	(Member_Role)(0),            // 67: ecp.fsm.v1.Member.Role
-	(SourceStatus_State)(0),     // 68: ecp.fsm.v1.SourceStatus.State
-	(*SourceServiceStatus)(nil), // 69: ecp.fsm.v1.SourceServiceStatus
-	(*Grant)(nil),               // 70: ecp.fsm.v1.Grant
-	(Rollout_State)(0),          // 71: ecp.fsm.v1.Rollout.State
+	(*ProxiesRetired)(nil),      // 17: ecp.fsm.v1.ProxiesRetired
+	(*ProxyCollapsed)(nil),      // 18: ecp.fsm.v1.ProxyCollapsed
+	(*ArchiveConfigured)(nil),   // 19: ecp.fsm.v1.ArchiveConfigured
+	(*StateRestored)(nil),       // 20: ecp.fsm.v1.StateRestored
+	(*StateReverted)(nil),       // 21: ecp.fsm.v1.StateReverted
+	(*ReadOnlySet)(nil),         // 22: ecp.fsm.v1.ReadOnlySet
+	(*TimeRewound)(nil),         // 23: ecp.fsm.v1.TimeRewound
+	(*LevelRaised)(nil),         // 24: ecp.fsm.v1.LevelRaised
+	(*MemberChanged)(nil),       // 25: ecp.fsm.v1.MemberChanged
+	(*LeaderElected)(nil),       // 26: ecp.fsm.v1.LeaderElected
+	(*BudgetSet)(nil),           // 27: ecp.fsm.v1.BudgetSet
+	(*AccountPut)(nil),          // 28: ecp.fsm.v1.AccountPut
+	(*IssuerPut)(nil),           // 29: ecp.fsm.v1.IssuerPut
+	(*IssuerDeleted)(nil),       // 30: ecp.fsm.v1.IssuerDeleted
+	(*CertificatePut)(nil),      // 31: ecp.fsm.v1.CertificatePut
+	(*CertificateDeleted)(nil),  // 32: ecp.fsm.v1.CertificateDeleted
+	(*CertificateFailed)(nil),   // 33: ecp.fsm.v1.CertificateFailed
+	(*SourcePut)(nil),           // 34: ecp.fsm.v1.SourcePut
+	(*SourceDeleted)(nil),       // 35: ecp.fsm.v1.SourceDeleted
+	(*SourceReleased)(nil),      // 36: ecp.fsm.v1.SourceReleased
+	(*EndpointsDiscovered)(nil), // 37: ecp.fsm.v1.EndpointsDiscovered
+	(*DiscoveredService)(nil),   // 38: ecp.fsm.v1.DiscoveredService
+	(*SourceChanged)(nil),       // 39: ecp.fsm.v1.SourceChanged
+	(*BindingPut)(nil),          // 40: ecp.fsm.v1.BindingPut
+	(*BindingDeleted)(nil),      // 41: ecp.fsm.v1.BindingDeleted
+	(*TokenPut)(nil),            // 42: ecp.fsm.v1.TokenPut
+	(*TokenRevoked)(nil),        // 43: ecp.fsm.v1.TokenRevoked
+	(*CertificateRevoked)(nil),  // 44: ecp.fsm.v1.CertificateRevoked
+	(*RolloutMoved)(nil),        // 45: ecp.fsm.v1.RolloutMoved
+	nil,                         // 46: ecp.fsm.v1.TenantPut.LabelsEntry
+	nil,                         // 47: ecp.fsm.v1.FleetPut.LabelsEntry
+	nil,                         // 48: ecp.fsm.v1.ProxyConnected.LabelsEntry
+	(*Origin)(nil),              // 49: ecp.fsm.v1.Origin
+	(*JoinTokenPut)(nil),        // 50: ecp.fsm.v1.JoinTokenPut
+	(*JoinTokenRevoked)(nil),    // 51: ecp.fsm.v1.JoinTokenRevoked
+	(*AgentJoined)(nil),         // 52: ecp.fsm.v1.AgentJoined
+	(*AgentRemoved)(nil),        // 53: ecp.fsm.v1.AgentRemoved
+	(*AgentDrained)(nil),        // 54: ecp.fsm.v1.AgentDrained
+	(*ProxyCrashed)(nil),        // 55: ecp.fsm.v1.ProxyCrashed
+	(*InvitationRedeemed)(nil),  // 56: ecp.fsm.v1.InvitationRedeemed
+	(*UpgradeMoved)(nil),        // 57: ecp.fsm.v1.UpgradeMoved
+	(*Convergence)(nil),         // 58: ecp.fsm.v1.Convergence
+	(*Resource)(nil),            // 59: ecp.fsm.v1.Resource
+	(*Identity)(nil),            // 60: ecp.fsm.v1.Identity
+	(*FleetSettings)(nil),       // 61: ecp.fsm.v1.FleetSettings
+	(*Change)(nil),              // 62: ecp.fsm.v1.Change
+	(*SecretInfo)(nil),          // 63: ecp.fsm.v1.SecretInfo
+	(*Stream)(nil),              // 64: ecp.fsm.v1.Stream
+	(*Locality)(nil),            // 65: ecp.fsm.v1.Locality
+	(*Rejection)(nil),           // 66: ecp.fsm.v1.Rejection
+	(*ArchiveSettings)(nil),     // 67: ecp.fsm.v1.ArchiveSettings
+	(Member_Role)(0),            // 68: ecp.fsm.v1.Member.Role
+	(SourceStatus_State)(0),     // 69: ecp.fsm.v1.SourceStatus.State
+	(*SourceServiceStatus)(nil), // 70: ecp.fsm.v1.SourceServiceStatus
+	(*Grant)(nil),               // 71: ecp.fsm.v1.Grant
+	(Rollout_State)(0),          // 72: ecp.fsm.v1.Rollout.State
 }
 var file_fsm_fsmpb_event_proto_depIdxs = []int32{
-	48, // 0: ecp.fsm.v1.Event.origin:type_name -> ecp.fsm.v1.Origin
+	49, // 0: ecp.fsm.v1.Event.origin:type_name -> ecp.fsm.v1.Origin
 	1,  // 1: ecp.fsm.v1.Event.cluster_initialized:type_name -> ecp.fsm.v1.ClusterInitialized
 	2,  // 2: ecp.fsm.v1.Event.tenant_put:type_name -> ecp.fsm.v1.TenantPut
 	3,  // 3: ecp.fsm.v1.Event.tenant_deleted:type_name -> ecp.fsm.v1.TenantDeleted
@@ -3896,78 +4011,79 @@ var file_fsm_fsmpb_event_proto_depIdxs = []int32{
 	14, // 11: ecp.fsm.v1.Event.proxy_rejected:type_name -> ecp.fsm.v1.ProxyRejected
 	15, // 12: ecp.fsm.v1.Event.proxy_recovered:type_name -> ecp.fsm.v1.ProxyRecovered
 	16, // 13: ecp.fsm.v1.Event.proxy_deleted:type_name -> ecp.fsm.v1.ProxyDeleted
-	17, // 14: ecp.fsm.v1.Event.proxy_collapsed:type_name -> ecp.fsm.v1.ProxyCollapsed
-	18, // 15: ecp.fsm.v1.Event.archive_configured:type_name -> ecp.fsm.v1.ArchiveConfigured
-	10, // 16: ecp.fsm.v1.Event.secret_put:type_name -> ecp.fsm.v1.SecretPut
-	11, // 17: ecp.fsm.v1.Event.secret_deleted:type_name -> ecp.fsm.v1.SecretDeleted
-	19, // 18: ecp.fsm.v1.Event.state_restored:type_name -> ecp.fsm.v1.StateRestored
-	20, // 19: ecp.fsm.v1.Event.state_reverted:type_name -> ecp.fsm.v1.StateReverted
-	26, // 20: ecp.fsm.v1.Event.budget_set:type_name -> ecp.fsm.v1.BudgetSet
-	39, // 21: ecp.fsm.v1.Event.binding_put:type_name -> ecp.fsm.v1.BindingPut
-	40, // 22: ecp.fsm.v1.Event.binding_deleted:type_name -> ecp.fsm.v1.BindingDeleted
-	41, // 23: ecp.fsm.v1.Event.token_put:type_name -> ecp.fsm.v1.TokenPut
-	42, // 24: ecp.fsm.v1.Event.token_revoked:type_name -> ecp.fsm.v1.TokenRevoked
-	43, // 25: ecp.fsm.v1.Event.certificate_revoked:type_name -> ecp.fsm.v1.CertificateRevoked
-	44, // 26: ecp.fsm.v1.Event.rollout_moved:type_name -> ecp.fsm.v1.RolloutMoved
-	27, // 27: ecp.fsm.v1.Event.account_put:type_name -> ecp.fsm.v1.AccountPut
-	28, // 28: ecp.fsm.v1.Event.issuer_put:type_name -> ecp.fsm.v1.IssuerPut
-	29, // 29: ecp.fsm.v1.Event.issuer_deleted:type_name -> ecp.fsm.v1.IssuerDeleted
-	30, // 30: ecp.fsm.v1.Event.certificate_put:type_name -> ecp.fsm.v1.CertificatePut
-	31, // 31: ecp.fsm.v1.Event.certificate_deleted:type_name -> ecp.fsm.v1.CertificateDeleted
-	32, // 32: ecp.fsm.v1.Event.certificate_failed:type_name -> ecp.fsm.v1.CertificateFailed
-	33, // 33: ecp.fsm.v1.Event.source_put:type_name -> ecp.fsm.v1.SourcePut
-	34, // 34: ecp.fsm.v1.Event.source_deleted:type_name -> ecp.fsm.v1.SourceDeleted
-	35, // 35: ecp.fsm.v1.Event.source_released:type_name -> ecp.fsm.v1.SourceReleased
-	36, // 36: ecp.fsm.v1.Event.endpoints_discovered:type_name -> ecp.fsm.v1.EndpointsDiscovered
-	38, // 37: ecp.fsm.v1.Event.source_changed:type_name -> ecp.fsm.v1.SourceChanged
-	49, // 38: ecp.fsm.v1.Event.join_token_put:type_name -> ecp.fsm.v1.JoinTokenPut
-	50, // 39: ecp.fsm.v1.Event.join_token_revoked:type_name -> ecp.fsm.v1.JoinTokenRevoked
-	51, // 40: ecp.fsm.v1.Event.agent_joined:type_name -> ecp.fsm.v1.AgentJoined
-	52, // 41: ecp.fsm.v1.Event.agent_removed:type_name -> ecp.fsm.v1.AgentRemoved
-	53, // 42: ecp.fsm.v1.Event.agent_drained:type_name -> ecp.fsm.v1.AgentDrained
-	54, // 43: ecp.fsm.v1.Event.proxy_crashed:type_name -> ecp.fsm.v1.ProxyCrashed
-	55, // 44: ecp.fsm.v1.Event.invitation_redeemed:type_name -> ecp.fsm.v1.InvitationRedeemed
-	56, // 45: ecp.fsm.v1.Event.upgrade_moved:type_name -> ecp.fsm.v1.UpgradeMoved
-	9,  // 46: ecp.fsm.v1.Event.secrets_resealed:type_name -> ecp.fsm.v1.SecretsResealed
-	21, // 47: ecp.fsm.v1.Event.read_only_set:type_name -> ecp.fsm.v1.ReadOnlySet
-	23, // 48: ecp.fsm.v1.Event.level_raised:type_name -> ecp.fsm.v1.LevelRaised
-	22, // 49: ecp.fsm.v1.Event.time_rewound:type_name -> ecp.fsm.v1.TimeRewound
-	24, // 50: ecp.fsm.v1.Event.member_added:type_name -> ecp.fsm.v1.MemberChanged
-	24, // 51: ecp.fsm.v1.Event.member_promoted:type_name -> ecp.fsm.v1.MemberChanged
-	24, // 52: ecp.fsm.v1.Event.member_demoted:type_name -> ecp.fsm.v1.MemberChanged
-	24, // 53: ecp.fsm.v1.Event.member_moved:type_name -> ecp.fsm.v1.MemberChanged
-	24, // 54: ecp.fsm.v1.Event.member_removed:type_name -> ecp.fsm.v1.MemberChanged
-	25, // 55: ecp.fsm.v1.Event.leader_elected:type_name -> ecp.fsm.v1.LeaderElected
-	57, // 56: ecp.fsm.v1.Event.convergence_recorded:type_name -> ecp.fsm.v1.Convergence
-	58, // 57: ecp.fsm.v1.Event.resources:type_name -> ecp.fsm.v1.Resource
-	59, // 58: ecp.fsm.v1.ClusterInitialized.identity:type_name -> ecp.fsm.v1.Identity
-	45, // 59: ecp.fsm.v1.TenantPut.labels:type_name -> ecp.fsm.v1.TenantPut.LabelsEntry
-	46, // 60: ecp.fsm.v1.FleetPut.labels:type_name -> ecp.fsm.v1.FleetPut.LabelsEntry
-	60, // 61: ecp.fsm.v1.FleetPut.settings:type_name -> ecp.fsm.v1.FleetSettings
-	61, // 62: ecp.fsm.v1.RevisionCreated.changed:type_name -> ecp.fsm.v1.Change
-	62, // 63: ecp.fsm.v1.SecretPut.info:type_name -> ecp.fsm.v1.SecretInfo
-	63, // 64: ecp.fsm.v1.ProxyConnected.stream:type_name -> ecp.fsm.v1.Stream
-	64, // 65: ecp.fsm.v1.ProxyConnected.locality:type_name -> ecp.fsm.v1.Locality
-	47, // 66: ecp.fsm.v1.ProxyConnected.labels:type_name -> ecp.fsm.v1.ProxyConnected.LabelsEntry
-	63, // 67: ecp.fsm.v1.ProxyDisconnected.stream:type_name -> ecp.fsm.v1.Stream
-	65, // 68: ecp.fsm.v1.ProxyRejected.rejection:type_name -> ecp.fsm.v1.Rejection
-	65, // 69: ecp.fsm.v1.ProxyCollapsed.rejections:type_name -> ecp.fsm.v1.Rejection
-	66, // 70: ecp.fsm.v1.ArchiveConfigured.settings:type_name -> ecp.fsm.v1.ArchiveSettings
-	59, // 71: ecp.fsm.v1.StateRestored.identity:type_name -> ecp.fsm.v1.Identity
-	59, // 72: ecp.fsm.v1.StateRestored.from:type_name -> ecp.fsm.v1.Identity
-	59, // 73: ecp.fsm.v1.StateReverted.identity:type_name -> ecp.fsm.v1.Identity
-	67, // 74: ecp.fsm.v1.MemberChanged.role:type_name -> ecp.fsm.v1.Member.Role
-	37, // 75: ecp.fsm.v1.EndpointsDiscovered.services:type_name -> ecp.fsm.v1.DiscoveredService
-	68, // 76: ecp.fsm.v1.SourceChanged.state:type_name -> ecp.fsm.v1.SourceStatus.State
-	69, // 77: ecp.fsm.v1.SourceChanged.services:type_name -> ecp.fsm.v1.SourceServiceStatus
-	70, // 78: ecp.fsm.v1.BindingPut.grant:type_name -> ecp.fsm.v1.Grant
-	70, // 79: ecp.fsm.v1.TokenPut.grant:type_name -> ecp.fsm.v1.Grant
-	71, // 80: ecp.fsm.v1.RolloutMoved.state:type_name -> ecp.fsm.v1.Rollout.State
-	81, // [81:81] is the sub-list for method output_type
-	81, // [81:81] is the sub-list for method input_type
-	81, // [81:81] is the sub-list for extension type_name
-	81, // [81:81] is the sub-list for extension extendee
-	0,  // [0:81] is the sub-list for field type_name
+	17, // 14: ecp.fsm.v1.Event.proxies_retired:type_name -> ecp.fsm.v1.ProxiesRetired
+	18, // 15: ecp.fsm.v1.Event.proxy_collapsed:type_name -> ecp.fsm.v1.ProxyCollapsed
+	19, // 16: ecp.fsm.v1.Event.archive_configured:type_name -> ecp.fsm.v1.ArchiveConfigured
+	10, // 17: ecp.fsm.v1.Event.secret_put:type_name -> ecp.fsm.v1.SecretPut
+	11, // 18: ecp.fsm.v1.Event.secret_deleted:type_name -> ecp.fsm.v1.SecretDeleted
+	20, // 19: ecp.fsm.v1.Event.state_restored:type_name -> ecp.fsm.v1.StateRestored
+	21, // 20: ecp.fsm.v1.Event.state_reverted:type_name -> ecp.fsm.v1.StateReverted
+	27, // 21: ecp.fsm.v1.Event.budget_set:type_name -> ecp.fsm.v1.BudgetSet
+	40, // 22: ecp.fsm.v1.Event.binding_put:type_name -> ecp.fsm.v1.BindingPut
+	41, // 23: ecp.fsm.v1.Event.binding_deleted:type_name -> ecp.fsm.v1.BindingDeleted
+	42, // 24: ecp.fsm.v1.Event.token_put:type_name -> ecp.fsm.v1.TokenPut
+	43, // 25: ecp.fsm.v1.Event.token_revoked:type_name -> ecp.fsm.v1.TokenRevoked
+	44, // 26: ecp.fsm.v1.Event.certificate_revoked:type_name -> ecp.fsm.v1.CertificateRevoked
+	45, // 27: ecp.fsm.v1.Event.rollout_moved:type_name -> ecp.fsm.v1.RolloutMoved
+	28, // 28: ecp.fsm.v1.Event.account_put:type_name -> ecp.fsm.v1.AccountPut
+	29, // 29: ecp.fsm.v1.Event.issuer_put:type_name -> ecp.fsm.v1.IssuerPut
+	30, // 30: ecp.fsm.v1.Event.issuer_deleted:type_name -> ecp.fsm.v1.IssuerDeleted
+	31, // 31: ecp.fsm.v1.Event.certificate_put:type_name -> ecp.fsm.v1.CertificatePut
+	32, // 32: ecp.fsm.v1.Event.certificate_deleted:type_name -> ecp.fsm.v1.CertificateDeleted
+	33, // 33: ecp.fsm.v1.Event.certificate_failed:type_name -> ecp.fsm.v1.CertificateFailed
+	34, // 34: ecp.fsm.v1.Event.source_put:type_name -> ecp.fsm.v1.SourcePut
+	35, // 35: ecp.fsm.v1.Event.source_deleted:type_name -> ecp.fsm.v1.SourceDeleted
+	36, // 36: ecp.fsm.v1.Event.source_released:type_name -> ecp.fsm.v1.SourceReleased
+	37, // 37: ecp.fsm.v1.Event.endpoints_discovered:type_name -> ecp.fsm.v1.EndpointsDiscovered
+	39, // 38: ecp.fsm.v1.Event.source_changed:type_name -> ecp.fsm.v1.SourceChanged
+	50, // 39: ecp.fsm.v1.Event.join_token_put:type_name -> ecp.fsm.v1.JoinTokenPut
+	51, // 40: ecp.fsm.v1.Event.join_token_revoked:type_name -> ecp.fsm.v1.JoinTokenRevoked
+	52, // 41: ecp.fsm.v1.Event.agent_joined:type_name -> ecp.fsm.v1.AgentJoined
+	53, // 42: ecp.fsm.v1.Event.agent_removed:type_name -> ecp.fsm.v1.AgentRemoved
+	54, // 43: ecp.fsm.v1.Event.agent_drained:type_name -> ecp.fsm.v1.AgentDrained
+	55, // 44: ecp.fsm.v1.Event.proxy_crashed:type_name -> ecp.fsm.v1.ProxyCrashed
+	56, // 45: ecp.fsm.v1.Event.invitation_redeemed:type_name -> ecp.fsm.v1.InvitationRedeemed
+	57, // 46: ecp.fsm.v1.Event.upgrade_moved:type_name -> ecp.fsm.v1.UpgradeMoved
+	9,  // 47: ecp.fsm.v1.Event.secrets_resealed:type_name -> ecp.fsm.v1.SecretsResealed
+	22, // 48: ecp.fsm.v1.Event.read_only_set:type_name -> ecp.fsm.v1.ReadOnlySet
+	24, // 49: ecp.fsm.v1.Event.level_raised:type_name -> ecp.fsm.v1.LevelRaised
+	23, // 50: ecp.fsm.v1.Event.time_rewound:type_name -> ecp.fsm.v1.TimeRewound
+	25, // 51: ecp.fsm.v1.Event.member_added:type_name -> ecp.fsm.v1.MemberChanged
+	25, // 52: ecp.fsm.v1.Event.member_promoted:type_name -> ecp.fsm.v1.MemberChanged
+	25, // 53: ecp.fsm.v1.Event.member_demoted:type_name -> ecp.fsm.v1.MemberChanged
+	25, // 54: ecp.fsm.v1.Event.member_moved:type_name -> ecp.fsm.v1.MemberChanged
+	25, // 55: ecp.fsm.v1.Event.member_removed:type_name -> ecp.fsm.v1.MemberChanged
+	26, // 56: ecp.fsm.v1.Event.leader_elected:type_name -> ecp.fsm.v1.LeaderElected
+	58, // 57: ecp.fsm.v1.Event.convergence_recorded:type_name -> ecp.fsm.v1.Convergence
+	59, // 58: ecp.fsm.v1.Event.resources:type_name -> ecp.fsm.v1.Resource
+	60, // 59: ecp.fsm.v1.ClusterInitialized.identity:type_name -> ecp.fsm.v1.Identity
+	46, // 60: ecp.fsm.v1.TenantPut.labels:type_name -> ecp.fsm.v1.TenantPut.LabelsEntry
+	47, // 61: ecp.fsm.v1.FleetPut.labels:type_name -> ecp.fsm.v1.FleetPut.LabelsEntry
+	61, // 62: ecp.fsm.v1.FleetPut.settings:type_name -> ecp.fsm.v1.FleetSettings
+	62, // 63: ecp.fsm.v1.RevisionCreated.changed:type_name -> ecp.fsm.v1.Change
+	63, // 64: ecp.fsm.v1.SecretPut.info:type_name -> ecp.fsm.v1.SecretInfo
+	64, // 65: ecp.fsm.v1.ProxyConnected.stream:type_name -> ecp.fsm.v1.Stream
+	65, // 66: ecp.fsm.v1.ProxyConnected.locality:type_name -> ecp.fsm.v1.Locality
+	48, // 67: ecp.fsm.v1.ProxyConnected.labels:type_name -> ecp.fsm.v1.ProxyConnected.LabelsEntry
+	64, // 68: ecp.fsm.v1.ProxyDisconnected.stream:type_name -> ecp.fsm.v1.Stream
+	66, // 69: ecp.fsm.v1.ProxyRejected.rejection:type_name -> ecp.fsm.v1.Rejection
+	66, // 70: ecp.fsm.v1.ProxyCollapsed.rejections:type_name -> ecp.fsm.v1.Rejection
+	67, // 71: ecp.fsm.v1.ArchiveConfigured.settings:type_name -> ecp.fsm.v1.ArchiveSettings
+	60, // 72: ecp.fsm.v1.StateRestored.identity:type_name -> ecp.fsm.v1.Identity
+	60, // 73: ecp.fsm.v1.StateRestored.from:type_name -> ecp.fsm.v1.Identity
+	60, // 74: ecp.fsm.v1.StateReverted.identity:type_name -> ecp.fsm.v1.Identity
+	68, // 75: ecp.fsm.v1.MemberChanged.role:type_name -> ecp.fsm.v1.Member.Role
+	38, // 76: ecp.fsm.v1.EndpointsDiscovered.services:type_name -> ecp.fsm.v1.DiscoveredService
+	69, // 77: ecp.fsm.v1.SourceChanged.state:type_name -> ecp.fsm.v1.SourceStatus.State
+	70, // 78: ecp.fsm.v1.SourceChanged.services:type_name -> ecp.fsm.v1.SourceServiceStatus
+	71, // 79: ecp.fsm.v1.BindingPut.grant:type_name -> ecp.fsm.v1.Grant
+	71, // 80: ecp.fsm.v1.TokenPut.grant:type_name -> ecp.fsm.v1.Grant
+	72, // 81: ecp.fsm.v1.RolloutMoved.state:type_name -> ecp.fsm.v1.Rollout.State
+	82, // [82:82] is the sub-list for method output_type
+	82, // [82:82] is the sub-list for method input_type
+	82, // [82:82] is the sub-list for extension type_name
+	82, // [82:82] is the sub-list for extension extendee
+	0,  // [0:82] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_event_proto_init() }
@@ -3992,6 +4108,7 @@ func file_fsm_fsmpb_event_proto_init() {
 		(*Event_ProxyRejected)(nil),
 		(*Event_ProxyRecovered)(nil),
 		(*Event_ProxyDeleted)(nil),
+		(*Event_ProxiesRetired)(nil),
 		(*Event_ProxyCollapsed)(nil),
 		(*Event_ArchiveConfigured)(nil),
 		(*Event_SecretPut)(nil),
@@ -4042,7 +4159,7 @@ func file_fsm_fsmpb_event_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_event_proto_rawDesc), len(file_fsm_fsmpb_event_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   48,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -22,7 +22,7 @@ const eventKinds = `
 	certificate_deleted certificate_failed certificate_put certificate_revoked cluster_initialized
 	convergence_recorded endpoints_deleted endpoints_discovered endpoints_put fleet_deleted fleet_put
 	invitation_redeemed issuer_deleted issuer_put join_token_put join_token_revoked leader_elected
-	level_raised member_added member_demoted member_moved member_promoted member_removed
+	level_raised member_added member_demoted member_moved member_promoted member_removed proxies_retired
 	proxy_collapsed proxy_connected proxy_crashed proxy_deleted proxy_disconnected proxy_recovered
 	proxy_rejected read_only_set revision_created rollout_moved secret_deleted secret_put secrets_resealed
 	source_changed source_deleted source_put source_released state_restored state_reverted tenant_deleted

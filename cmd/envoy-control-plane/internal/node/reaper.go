@@ -19,12 +19,19 @@ type reaper struct {
 	cluster interface {
 		State() *fsm.State
 		IsLeader() bool
+		LeaderID() string
 		Report(ctx context.Context) (*fsmpb.ClusterReport, error)
 		Propose(ctx context.Context, c *fsmpb.Command) (*fsmpb.Result, error)
 	}
 	every     time.Duration // time between two checks
 	grace     time.Duration // after which a node that does not answer is gone
 	retention time.Duration // after which a disconnected proxy is forgotten; 0: never
+
+	// followedAt is when this node last had another leader, which would have dropped any node that was lost
+	// much earlier. After a restart, it is this node's own last sign of life. reachedAt is when this node,
+	// as the leader, last reached each node with streams. Both are in nanoseconds since the Unix epoch.
+	followedAt int64
+	reachedAt  map[string]int64
 
 	mu          sync.Mutex
 	unreachable map[string]time.Time // since when, by member
@@ -43,6 +50,9 @@ func (r *reaper) Run(ctx context.Context) error {
 			if !r.cluster.IsLeader() {
 				clear(since)
 				r.noteUnreachable(nil, now)
+				if r.cluster.LeaderID() != "" {
+					r.followedAt = now.UnixNano()
+				}
 				continue
 			}
 			r.dropLostNodes(ctx, now, since)
@@ -64,11 +74,15 @@ func (r *reaper) dropLostNodes(ctx context.Context, now time.Time, since map[str
 	for _, n := range report.Nodes {
 		answers[n.Id] = n.Reachable
 	}
+	reachedBefore := r.reachedAt
+	r.reachedAt = map[string]int64{}
 	for node, start := range streamNodes(r.cluster.State()) {
 		if answers[node] {
+			r.reachedAt[node] = now.UnixNano()
 			delete(since, node)
 			continue
 		}
+		r.reachedAt[node] = reachedBefore[node]
 		if first, ok := since[node]; !ok {
 			since[node] = now
 		} else if now.Sub(first) >= r.grace {
@@ -121,7 +135,7 @@ func (r *reaper) forget(ctx context.Context, now time.Time) {
 
 func (r *reaper) drop(ctx context.Context, node string, start int64) {
 	_, err := r.cluster.Propose(ctx, &fsmpb.Command{By: "cluster", Op: &fsmpb.Command_DropNode{
-		DropNode: &fsmpb.DropNode{Node: node, ThroughStart: start},
+		DropNode: &fsmpb.DropNode{Node: node, ThroughStart: start, LastAlive: max(r.reachedAt[node], r.followedAt)},
 	}})
 	if err != nil {
 		r.log.Warn("cannot mark the xDS streams of an unreachable node as closed; will retry", "lost", node, "error", err)

@@ -22,6 +22,8 @@ func (l *lone) State() *fsm.State { return l.state }
 
 func (l *lone) IsLeader() bool { return true }
 
+func (l *lone) LeaderID() string { return "alive" }
+
 func (l *lone) Report(context.Context) (*fsmpb.ClusterReport, error) {
 	return l.report, l.err
 }
@@ -41,18 +43,7 @@ func (l *lone) streams() int {
 }
 
 func TestReaperDropsStreamsOfLostNodes(t *testing.T) {
-	c := &lone{state: fsm.New(), report: &fsmpb.ClusterReport{}}
-	for _, node := range []string{"alive", "lost", "removed"} {
-		_, err := c.Propose(t.Context(), &fsmpb.Command{Op: &fsmpb.Command_ReportProxies{ReportProxies: &fsmpb.ReportProxies{
-			Node: node, NodeStart: 1, Batch: 1, Reports: []*fsmpb.ProxyReport{{
-				Tenant: "default", Id: "p", Stream: 1,
-				Report: &fsmpb.ProxyReport_Connected_{Connected: &fsmpb.ProxyReport_Connected{Fleet: "edge"}},
-			}},
-		}}})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
+	c := withStreamOn(t, "alive", "lost", "removed")
 	r := &reaper{log: slog.New(slog.DiscardHandler), cluster: c, every: time.Second, grace: 15 * time.Second}
 	since, now := map[string]time.Time{}, time.Unix(1000, 0)
 	look := func(after time.Duration, want int) {

@@ -29,6 +29,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/metrics"
 	"github.com/org/envoy-control-plane/internal/agent/agentserver"
 	"github.com/org/envoy-control-plane/internal/agent/upgrade"
+	"github.com/org/envoy-control-plane/internal/departure"
 	"github.com/org/envoy-control-plane/internal/keys/reseal"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/traffic"
@@ -147,6 +148,10 @@ func (s *server) start(ctx context.Context) error {
 		return errors.Join(fmt.Errorf("xds port: %w", err), apiListener.Close())
 	}
 	s.group.start(stageCluster, "cluster", s.cluster.Run)
+	alive := &aliveFile{
+		log: s.log, cluster: s.cluster, dir: s.cfg.DataDir, node: s.cfg.NodeID, start: time.Now(), every: aliveInterval,
+	}
+	s.group.start(stageXDS, "sign of life", alive.Run)
 	s.group.start(stageXDS, "xds", s.xds.Run)
 	s.group.start(stageAgents, "agents", s.agents.Run)
 	s.group.start(stageCertificates, "certificates", s.watchCertificates)
@@ -171,7 +176,9 @@ func (s *server) start(ctx context.Context) error {
 func (s *server) startLeaderJobs() {
 	upgrades := upgrade.Driver{Log: s.log.With("part", "upgrades"), Cluster: s.cluster}
 	resealer := &reseal.Resealer{Cluster: s.cluster, Keys: s.cfg.Keys, Log: s.log.With("part", "resealing")}
+	retirer := &departure.Retirer{Log: s.log.With("part", "reaper"), Cluster: s.cluster}
 	s.group.start(stageLeaderJobs, "reaper", s.reaper.Run)
+	s.group.start(stageLeaderJobs, "retirements", retirer.Run)
 	s.group.start(stageLeaderJobs, "rollouts", s.rollouts.Run)
 	s.group.start(stageLeaderJobs, "site check", s.siteCheck.Run)
 	s.group.start(stageLeaderJobs, "upgrades", upgrades.Run)

@@ -1,0 +1,395 @@
+package archive_test
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/departure"
+)
+
+// world plays a fleet's history. It records what really happens to each proxy, and tells the log only
+// what the nodes would, when they would.
+type world struct {
+	t   *testing.T
+	r   *rand.Rand
+	log *log
+	now atomic.Int64 // the log time of every entry
+	// pause may wait for the digest, so that a later correction meets sums that are already stored.
+	pause   func()
+	pods    []*pod
+	started map[string]int64 // each node's process
+	numbers uint64
+}
+
+type podState int
+
+const (
+	podUp podState = iota
+	podDown
+	podGone // not expected to return
+)
+
+type pod struct {
+	id, zone, build string
+	node            string
+	stream          uint64
+	truth           []podChange
+}
+
+type podChange struct {
+	at    time.Time
+	state podState
+	build string
+}
+
+func (p *pod) state() podState { return p.truth[len(p.truth)-1].state }
+
+var worldNodes = []string{"n1", "n2", "n3"}
+
+func (w *world) time() time.Time { return time.Unix(0, w.now.Load()).UTC() }
+
+func (w *world) wait(d time.Duration) { w.now.Add(int64(d)) }
+
+func (w *world) waitUpTo(d time.Duration) {
+	w.wait(time.Duration(w.r.Int64N(int64(d))).Truncate(time.Microsecond))
+}
+
+// note records the truth. A proxy that returns was never gone.
+func (w *world) note(p *pod, state podState) {
+	if len(p.truth) > 0 && p.state() == podGone {
+		p.truth = p.truth[:len(p.truth)-1]
+	}
+	p.truth = append(p.truth, podChange{at: w.time(), state: state, build: p.build})
+}
+
+func (w *world) report(node string, r *fsmpb.ProxyReport) {
+	w.numbers++
+	w.log.do(&fsmpb.Command{By: "xds", Op: &fsmpb.Command_ReportProxies{ReportProxies: &fsmpb.ReportProxies{
+		Node: node, NodeStart: w.started[node], Batch: w.numbers, Reports: []*fsmpb.ProxyReport{r},
+	}}})
+}
+
+// open connects a pod to a node, and returns the node's report.
+func (w *world) open(p *pod, node string) *fsmpb.ProxyReport {
+	w.numbers++
+	p.node = node
+	p.stream = w.numbers
+	w.note(p, podUp)
+	r := connected(p.id, p.stream)
+	r.QueuedAt = w.now.Load()
+	r.GetConnected().Build = p.build
+	r.GetConnected().Locality = &fsmpb.Locality{Zone: p.zone}
+	return r
+}
+
+func (w *world) connect(p *pod, nodes ...string) {
+	node := nodes[w.r.IntN(len(nodes))]
+	w.report(node, w.open(p, node))
+}
+
+// restart connects a pod again, sometimes with another build.
+func (w *world) restart(p *pod, nodes ...string) {
+	if w.r.IntN(4) == 0 {
+		p.build = fmt.Sprint("b", w.r.IntN(3))
+	}
+	w.connect(p, nodes...)
+}
+
+func (w *world) disconnect(p *pod) {
+	w.note(p, podDown)
+	w.report(p.node, disconnected(p.id, p.stream))
+}
+
+func (w *world) create(zone string) {
+	p := &pod{id: fmt.Sprint("pod-", len(w.pods)), zone: zone, build: fmt.Sprint("b", w.r.IntN(3))}
+	w.pods = append(w.pods, p)
+	w.connect(p, worldNodes...)
+}
+
+// pick returns the pods in a state that match, in random order.
+func (w *world) pick(state podState, match func(*pod) bool) []*pod {
+	var pods []*pod
+	for _, i := range w.r.Perm(len(w.pods)) {
+		if p := w.pods[i]; p.state() == state && match(p) {
+			pods = append(pods, p)
+		}
+	}
+	return pods
+}
+
+func anyPod(*pod) bool { return true }
+
+func inZone(zone string) func(*pod) bool { return func(p *pod) bool { return p.zone == zone } }
+
+// kill ends the streams of nodes without a report, and returns their pods.
+func (w *world) kill(nodes ...string) []*pod {
+	pods := w.pick(podUp, func(p *pod) bool { return slices.Contains(nodes, p.node) })
+	for _, p := range pods {
+		w.note(p, podDown)
+	}
+	return pods
+}
+
+// drop records the loss of a node, which then starts again.
+func (w *world) drop(node string, lastAlive time.Time) {
+	w.log.do(&fsmpb.Command{Op: &fsmpb.Command_DropNode{DropNode: &fsmpb.DropNode{
+		Node: node, ThroughStart: w.started[node], LastAlive: lastAlive.UnixNano(),
+	}}})
+	w.started[node]++
+}
+
+// leader lets a departure.Retirer use a log.
+type leader struct{ *log }
+
+func (leader) IsLeader() bool { return true }
+
+func (leader) Gather(context.Context, *fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
+	return nil, nil
+}
+
+// check runs the leader's check. The truth is that exactly the given pods are gone from now on.
+func (w *world) check(gone ...*pod) {
+	retirer := departure.Retirer{Cluster: leader{w.log}}
+	if err := retirer.Check(w.t.Context(), w.time()); err != nil {
+		w.t.Fatal(err)
+	}
+	for _, p := range gone {
+		w.note(p, podGone)
+	}
+	w.pause()
+}
+
+func (w *world) redeploy() {
+	for _, old := range w.pick(podUp, anyPod)[:1+w.r.IntN(6)] {
+		w.create(old.zone)
+		w.waitUpTo(time.Minute)
+		w.disconnect(old)
+		w.waitUpTo(5 * time.Second)
+		w.check(old)
+	}
+}
+
+// scaleDown removes pods of the small zone. One of them may return later, in returnAfterAll.
+func (w *world) scaleDown() {
+	for range 1 + w.r.IntN(3) {
+		w.create("small")
+	}
+	w.wait(time.Hour)
+	pods := w.pick(podUp, inZone("small"))
+	pods = pods[:min(len(pods), 1+w.r.IntN(4))]
+	for _, p := range pods {
+		w.disconnect(p)
+	}
+	w.wait(14 * time.Minute)
+	w.check()
+	w.wait(time.Minute)
+	w.check(pods...)
+}
+
+func (w *world) returnAfterAll() {
+	if gone := w.pick(podGone, anyPod); len(gone) > 0 {
+		w.restart(gone[0], worldNodes...)
+	}
+}
+
+// outage disconnects pods for hours, during which none may be retired. All but one return.
+func (w *world) outage(pods []*pod) {
+	for _, p := range pods {
+		w.disconnect(p)
+		w.waitUpTo(time.Second)
+	}
+	w.wait(time.Hour)
+	w.check()
+	w.waitUpTo(20 * time.Hour)
+	for _, p := range pods[1:] {
+		w.restart(p, worldNodes...)
+	}
+	w.check(pods[0])
+	w.wait(time.Hour)
+	w.create(pods[0].zone)
+}
+
+func (w *world) loseZone() { w.outage(w.pick(podUp, inZone("large"))) }
+
+func (w *world) loseFleet() { w.outage(w.pick(podUp, anyPod)) }
+
+// reconnectAround reconnects pods before and after the loss of their nodes is recorded. Some move again.
+func (w *world) reconnectAround(pods []*pod, alive, lost []string, lastAlive time.Time) {
+	for len(pods) > 0 || len(lost) > 0 {
+		w.waitUpTo(2 * time.Second)
+		if len(lost) > 0 && (len(alive) == 0 || w.r.IntN(len(pods)+len(lost)) < len(lost)) {
+			w.drop(lost[0], lastAlive)
+			alive = append(alive, lost[0])
+			lost = lost[1:]
+			w.pause()
+			continue
+		}
+		p := pods[0]
+		pods = pods[1:]
+		w.restart(p, alive...)
+		if w.r.IntN(4) == 0 {
+			w.waitUpTo(2 * time.Second)
+			w.disconnect(p)
+			pods = append(pods, p)
+		}
+	}
+}
+
+func (w *world) shuffledNodes() []string {
+	nodes := slices.Clone(worldNodes)
+	w.r.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+	return nodes
+}
+
+func (w *world) loseNode() {
+	nodes := w.shuffledNodes()
+	w.reconnectAround(w.kill(nodes[0]), nodes[1:], nodes[:1], w.time())
+}
+
+func (w *world) loseAllNodes() {
+	lastAlive := w.time()
+	pods := w.kill(worldNodes...)
+	w.waitUpTo(30 * time.Hour)
+	w.reconnectAround(pods, nil, w.shuffledNodes(), lastAlive)
+}
+
+// loseQuorum moves all pods to the one remaining node, which can report them only hours later.
+func (w *world) loseQuorum() {
+	nodes := w.shuffledNodes()
+	lastAlive := w.time()
+	var queue []func()
+	for _, p := range w.kill(nodes[1:]...) {
+		w.waitUpTo(time.Second)
+		r := w.open(p, nodes[0])
+		queue = append(queue, func() { w.report(nodes[0], r) })
+	}
+	for _, node := range nodes[1:] {
+		queue = slices.Insert(queue, w.r.IntN(len(queue)+1), func() { w.drop(node, lastAlive) })
+	}
+	w.wait(time.Minute)
+	w.waitUpTo(20 * time.Hour)
+	for _, send := range queue {
+		w.waitUpTo(time.Second)
+		send()
+		w.pause()
+	}
+}
+
+// sums returns what the reports must show up to a time.
+func (w *world) sums(until time.Time) *model {
+	m := &model{spent: map[string]map[bool]time.Duration{}}
+	for _, p := range w.pods {
+		for i, change := range p.truth {
+			end := until
+			if i+1 < len(p.truth) {
+				end = p.truth[i+1].at
+			}
+			if change.state != podGone {
+				m.pass(&modelled{fleet: "edge", build: change.build, connected: change.state == podUp, since: change.at}, end)
+			}
+		}
+	}
+	return m
+}
+
+// TestAvailabilityMatchesWhatHappened plays a random history across a month's end, and compares the
+// reports with the truth to the millisecond.
+func TestAvailabilityMatchesWhatHappened(t *testing.T) {
+	t.Parallel()
+	now := time.Now().UTC()
+	until := time.Date(now.Year(), now.Month(), 1, 0, 0, 0, 0, time.UTC)
+	began := until.AddDate(0, -1, -4)
+	dsn := local.TestDatabase(t)
+	w := &world{
+		t: t, r: rand.New(rand.NewPCG(testkit.Seed(t), 0)), log: raised(t, "c", "e", began),
+		started: map[string]int64{"n1": 1, "n2": 1, "n3": 1},
+	}
+	w.now.Store(began.Add(time.Second).UnixNano())
+	w.log.refuse = func(*fsmpb.Command) error { // the writer's commands must not advance the time
+		w.log.stamp = w.time().Add(-time.Millisecond)
+		return nil
+	}
+	writer := w.log.start(dsn, 1)
+	d := open(t, dsn)
+	w.pause = func() {
+		if w.r.IntN(12) == 0 {
+			d.digested(w.log)
+		}
+	}
+	for range 12 {
+		w.create("large")
+		w.create("other")
+	}
+
+	// At their longest, the three rounds end within 20 days.
+	episodes := []func(){
+		w.redeploy, w.scaleDown, w.returnAfterAll, w.loseZone, w.loseFleet, w.loseNode, w.loseAllNodes, w.loseQuorum,
+	}
+	for range 3 {
+		for _, i := range w.r.Perm(len(episodes)) {
+			w.wait(time.Hour)
+			w.waitUpTo(5 * time.Hour)
+			episodes[i]()
+		}
+	}
+	w.now.Store(until.UnixNano())
+	w.log.putFleet("default", "edge", "ann")
+	d.digested(w.log)
+	writer.reads()
+
+	m := w.sums(until)
+	query := wire.ReportQuery{Since: began, Until: until, Limit: 1000}
+	missing := maps.Clone(m.spent)
+	for _, p := range everything(t, query, writer.Proxies) {
+		key := p.From.Format("2006-01-02 ") + p.Build
+		m.compare(t, key, p.From, p.To, until, p.Connected, p.Disconnected)
+		delete(missing, key)
+	}
+	for _, p := range everything(t, query, writer.Availability) {
+		key := p.From.Format("2006-01 ") + p.Fleet
+		m.compare(t, key, p.From, p.To, until, p.Connected, p.Disconnected)
+		delete(missing, key)
+	}
+	if len(missing) > 0 {
+		t.Errorf("the reports lack %v", missing)
+	}
+	if n := d.text(`SELECT count(*) FROM fleet_days WHERE connected_us < 0 OR disconnected_us < 0`); n != "0" {
+		t.Errorf("%s daily sums are negative", n)
+	}
+	query.Until = until.Add(time.Second)
+	for _, change := range everything(t, query, writer.Changes) {
+		if change.Kind != "fleet_put" && change.Kind != "tenant_put" {
+			t.Errorf("the changes include %s", change.Kind)
+		}
+	}
+}
+
+// After a gap, the digest copies the proxies from envoy_proxies, which lists retired ones as disconnected.
+func TestRetiredProxiesStayRetiredInNewEpoch(t *testing.T) {
+	t.Parallel()
+	dsn := local.TestDatabase(t)
+	l := raised(t, "c", "e", time.Now().Add(-time.Hour))
+	l.start(dsn, 1)
+	d := open(t, dsn)
+	l.report(connected("stays", 1), connected("crashed", 2), connected("retired", 3))
+	l.report(disconnected("crashed", 2), disconnected("retired", 3))
+	l.do(&fsmpb.Command{Op: &fsmpb.Command_RetireProxies{RetireProxies: &fsmpb.RetireProxies{
+		Tenant: "default", Fleet: "edge", Ids: []string{"retired"}, Index: l.State().Index(),
+	}}})
+	d.digested(l)
+	l.restore(l.State(), "e2")
+	d.digested(l)
+	if got := d.text(`SELECT string_agg(proxy, ' ' ORDER BY proxy) FROM proxy_status WHERE epoch = 'e2'`); got != "crashed stays" {
+		t.Errorf("the new epoch counts %q", got)
+	}
+}
