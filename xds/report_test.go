@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -212,6 +213,47 @@ func bareStream(r *reporter, id string) *stream {
 	st := &stream{server: s, id: Identity{"default", "web", id}, about: &fsmpb.ProxyReport_Connected{}}
 	st.session.Number = streamNumbers.Add(1)
 	return st
+}
+
+// Without a quorum, proxies reconnect again and again, and most of their reports are collapsed.
+func TestCollapsedConnectionsPassOnTheirTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := idleReporter()
+		known := &fsmpb.ProxyReport{
+			Tenant: "default", Id: "moved", Report: &fsmpb.ProxyReport_Connected_{Connected: &fsmpb.ProxyReport_Connected{}},
+		}
+		state, _, _ := fsm.New().Apply(1, &fsmpb.Entry{Commands: []*fsmpb.Command{{Op: &fsmpb.Command_ReportProxies{
+			ReportProxies: &fsmpb.ReportProxies{Node: "lost", Reports: []*fsmpb.ProxyReport{known}},
+		}}}})
+		r.state.Store(state)
+		for i := range collapseAbove + 1 {
+			r.connected(bareStream(r, fmt.Sprint("other-", i)))
+		}
+		first := time.Now().UnixNano()
+		for range 3 {
+			for _, id := range []string{"moved", "unknown"} {
+				st := bareStream(r, id)
+				r.connected(st)
+				r.disconnected(st, "gone", false)
+			}
+			time.Sleep(time.Minute)
+		}
+		if len(r.collapsedSince) != 1 {
+			t.Errorf("times are kept for %v, want only the recorded proxy", r.collapsedSince)
+		}
+		r.connected(bareStream(r, "moved"))
+		var times []int64
+		for batch := r.takeBatch(); batch != nil; batch = r.takeBatch() {
+			for _, p := range batch {
+				if p.Id == "moved" {
+					times = append(times, p.QueuedAt)
+				}
+			}
+		}
+		if !slices.Equal(times, []int64{first}) || len(r.collapsedSince) > 0 {
+			t.Errorf("the reports have the times %v, want %d; %v remain", times, first, r.collapsedSince)
+		}
+	})
 }
 
 func TestBacklogOfReportsIsBounded(t *testing.T) {
