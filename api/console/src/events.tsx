@@ -1,23 +1,61 @@
 // What has happened in a tenant, newest first, and what happens now.
 import { cause } from "./agent";
-import { path } from "./api";
+import { path, query } from "./api";
 import { summary } from "./diff";
+import { Filter } from "./form";
 import { events, useData } from "./live";
-import { Ago, Command, few, Trouble, useTitle } from "./parts";
+import { Ago, Command, count, few, Pager, Trouble, usePages, useTitle, word } from "./parts";
 import { link, parameters, setParameter } from "./route";
 import type { Event, History } from "./wire";
 
+const filterNames = ["fleet", "kind", "by", "since", "until"];
+
+/** Returns the exact filters in the page's address that have a value. They are also the flags of ecpctl history. */
+function chosenFilters(): [name: string, value: string][] {
+  return filterNames.flatMap((name) => {
+    const value = parameters.value.get(name);
+    return value ? [[name, value]] : [];
+  });
+}
+
+/** Converts a filter for the API, which needs a full time where ecpctl takes a day in UTC. */
+function forAPI([name, value]: [string, string]): [string, string] {
+  const isDay = (name === "since" || name === "until") && /^\d{4}-\d\d-\d\d$/.test(value);
+  return [name, isDay ? value + "T00:00:00Z" : value];
+}
+
 export function Events({ tenant }: { tenant: string }) {
   useTitle("Events");
-  const { data, error } = useData<History>(path("tenants", tenant, "history") + "?limit=200", { once: true });
+  const filters = chosenFilters();
+  const pages = usePages(JSON.stringify(filters));
+  const url = query(path("tenants", tenant, "history"), { ...Object.fromEntries(filters.map(forAPI)), limit: 200, cursor: pages.cursor });
+  // Only the server applies the filters, so a filtered list is read again instead of following the stream.
+  const live = filters.length === 0 && pages.depth === 0;
+  const { data, error } = useData<History>(url, { once: true, every: live || pages.depth > 0 ? undefined : 5000 });
   const search = parameters.value.get("search") ?? "";
-  const all = new Map([...(data?.items ?? []), ...events.value].map((e) => [e.tenant_seq, e]));
+  const all = new Map([...(data?.items ?? []), ...(live ? events.value : [])].map((e) => [e.tenant_seq, e]));
   const shown = [...all.values()].sort((a, b) => b.tenant_seq - a.tenant_seq).map((e) => ({ e, text: describe(e) }))
     .filter(({ e, text }) => `${e.fleet} ${e.kind} ${e.by} ${text}`.toLowerCase().includes(search.toLowerCase()));
+  const hasOtherPages = !!data?.next || pages.depth > 0;
+  const flags = filters.map(([name, value]) => ` --${name} ${word(value)}`).join("");
   return (
     <main>
       <h1>Events</h1>
-      <div class="row filters"><input type="search" placeholder="Search: fleet, proxy, author, kind" aria-label="Search events" value={search} onInput={(e) => setParameter("search", e.currentTarget.value)} /></div>
+      <div class="fields">
+        <Filter name="fleet" label="Fleet" />
+        <Filter name="kind" label="Kind" hint="revision_created" />
+        <Filter name="by" label="User" />
+        <Filter name="since" label="From (UTC)" type="date" />
+        <Filter name="until" label="Before (UTC)" type="date" />
+      </div>
+      <div class="row filters"><input type="search" placeholder="Search this page" aria-label="Search events" value={search} onInput={(e) => setParameter("search", e.currentTarget.value)} /></div>
+      {search && hasOtherPages && (
+        <p role="status">The search covers only the {count(all.size, "event")} on this page. The filters above cover the whole history.</p>
+      )}
+      {data?.complete_since && (
+        <p><small>{data.archive === "down" ? "The archive is down" : "There is no archive"}, so the history is complete only since {new Date(data.complete_since).toLocaleString()}.</small></p>
+      )}
+      {data && shown.length === 0 && <p>No matching events.</p>}
       <Trouble error={error} />
       <ul class="events">
         {shown.map(({ e, text }) => (
@@ -30,7 +68,8 @@ export function Events({ tenant }: { tenant: string }) {
           </li>
         ))}
       </ul>
-      <Command text="ecpctl events --follow" />
+      <Pager pages={pages} next={data?.next} />
+      <Command text={`ecpctl --tenant ${word(tenant)} ${live ? "events --follow" : "history" + flags}`} />
     </main>
   );
 }
@@ -49,6 +88,7 @@ function describe({ kind, data }: Event): string {
     case "proxy_disconnected": return `${d.proxy} disconnected from ${d.stream?.node}${d.reason ? `: ${d.reason}` : ""}`;
     case "proxy_rejected": return `${d.proxy} rejected revision ${d.rejection?.revision}: ${d.rejection?.detail}`;
     case "proxy_recovered": return `${d.proxy} no longer rejects its configuration`;
+    case "proxies_retired": return `no longer expected to return: ${few(d.proxies ?? [])}`;
     case "proxy_crashed": return `Envoy crashed on ${d.proxy}: ${cause(d.crash)}`;
     case "agent_removed": return `agent ${d.proxy} ${d.cause === "revoked" ? "removed because its certificate was revoked" : d.cause}${d.message ? `: ${d.message}` : ""}`;
     case "agent_drained": return `${d.proxy} ${d.drained ? "drained" : "undrained"}${d.message ? `: ${d.message}` : ""}`;

@@ -77,16 +77,17 @@ export function useDryRun<T>(key: string, run: () => Promise<T>): { result?: T; 
 }
 
 /** A text filter. Its value is a parameter of the page's address, so that a link has it too. */
-export function Filter({ name, label, hint }: { name: string; label: string; hint?: string }) {
+export function Filter({ name, label, hint, type }: { name: string; label: string; hint?: string; type?: "date" }) {
   const value = parameters.value.get(name) ?? "", [text, setText] = useState(value);
   useEffect(() => { if (value !== text.trim()) setText(value); }, [value]);
   useEffect(() => {
     const timer = setTimeout(() => setParameter(name, text.trim()), 400);
     return () => clearTimeout(timer);
   }, [text]);
+  const kind = type ? { type } : { type: "text" as const };
   return (
     <Field label={label}>
-      {(control) => <input {...control} name={name} value={text} placeholder={hint} spellcheck={false} autocomplete="off" onInput={(e) => setText(e.currentTarget.value)} />}
+      {(control) => <input {...control} {...kind} name={name} value={text} placeholder={hint} spellcheck={false} autocomplete="off" onInput={(e) => setText(e.currentTarget.value)} />}
     </Field>
   );
 }
