@@ -210,6 +210,12 @@ func (w *world) Propose(_ context.Context, c *fsmpb.Command) (*fsmpb.Result, err
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	st, results, events := w.State().Apply(w.State().Index()+1, &fsmpb.Entry{Stamp: time.Now().UnixNano(), Commands: []*fsmpb.Command{c}})
+	for r := range st.Rollouts(tenant, fleet) {
+		old, _ := w.State().Rollout(tenant, fleet, r.To)
+		if err := fsm.CheckRolloutTransition(old, r); err != nil {
+			w.t.Errorf("%v\ncommand: %v\nbefore: %v\nafter: %v", err, c, old, r)
+		}
+	}
 	w.state.Store(st)
 	w.driver.Applied(st, events)
 	return results[0], nil
