@@ -95,21 +95,16 @@ func (t *transition) stopWaiting(f *fsmpb.Fleet, r *fsmpb.Rollout) {
 	t.emitMoved(r)
 }
 
-// controlWaiting resumes or promotes a rollout that waits. A promotion begins it without the secret.
-func (t *transition) controlWaiting(f *fsmpb.Fleet, r *fsmpb.Rollout, action fsmpb.ControlRollout_Action) {
-	if action == fsmpb.ControlRollout_RESUME || action == fsmpb.ControlRollout_RETRY {
-		if lacks := t.missingSecrets(r, t.effective(r), t.changes(r)); len(lacks) > 0 {
-			t.wait(r, lacks)
-			t.putRollout(r)
-			t.emitMoved(r)
-			return
-		}
+// startUnlessMissing starts a rollout that waits, or lets it await its missing secrets. r must be a copy.
+func (t *transition) startUnlessMissing(f *fsmpb.Fleet, r *fsmpb.Rollout) {
+	lacks := t.missingSecrets(r, t.effective(r), t.changes(r))
+	if len(lacks) == 0 {
+		t.stopWaiting(f, r)
+		return
 	}
-	t.stopWaiting(f, r)
-	if action == fsmpb.ControlRollout_PROMOTE_FULL {
-		r, _ = t.openRollout(f)
-		t.beginLastStep(proto.CloneOf(r))
-	}
+	t.wait(r, lacks)
+	t.putRollout(r)
+	t.emitMoved(r)
 }
 
 // secretsChanged lets the tenant's changes go on that waited for a secret.
@@ -121,8 +116,8 @@ func (t *transition) secretsChanged(tenant string) {
 		if f.Revision == f.GetProof().GetSpread() {
 			continue
 		}
-		r, ok := t.openRollout(f)
-		if !ok || !r.Waits || !r.Recovers {
+		r, _ := t.RunningRollout(f)
+		if phaseOf(r) != phaseAwaitingSecret {
 			continue
 		}
 		if lacks := t.missingSecrets(r, t.effective(r), t.changes(r)); len(lacks) == 0 {
