@@ -93,6 +93,59 @@ func TestWhichFleetsQueue(t *testing.T) {
 	}
 }
 
+func TestDocumentsAloneDoNotStarveARollout(t *testing.T) {
+	t.Parallel()
+	for strategy, slow := range map[string]time.Duration{"prove": 25 * time.Second, "canary": 2 * canaryPeriod} {
+		m := newRolling(t, 20)
+		m.strategy(fsm.Preset(strategy))
+		m.change("2")
+		m.advance()
+		for n := range 2 {
+			m.now += int64(slow)
+			m.label(fmt.Sprint(n))
+			if fsm.IsStarved(m.fleet(), m.running()) {
+				t.Errorf("%s: nothing has restarted %v", strategy, m.running())
+			}
+		}
+	}
+}
+
+func TestDocumentsDoNotHideStarvation(t *testing.T) {
+	t.Parallel()
+	m := newRolling(t, 20)
+	m.strategy(fsm.Preset("canary"))
+	m.makeOverdue(2 * canaryPeriod)
+	m.label("1")
+	if !fsm.IsStarved(m.fleet(), m.running()) {
+		t.Errorf("not starved: %v", m.running())
+	}
+}
+
+func TestRestartedStepIsNotStarvation(t *testing.T) {
+	t.Parallel()
+	m := newRolling(t, 20)
+	m.change("2")
+	m.now += int64(time.Minute)
+	m.replaceSilentCanary()
+	if fsm.IsStarved(m.fleet(), m.running()) {
+		t.Errorf("no revision has restarted %v", m.running())
+	}
+}
+
+// replaceSilentCanary restarts the running rollout's step with another canary.
+func (m *rolling) replaceSilentCanary() {
+	m.t.Helper()
+	r := m.running()
+	c := verdict("edge", r.To, r.Step, fsmpb.RolloutVerdict_REPLACE)
+	v := c.GetStepRollouts().Verdicts[0]
+	v.Silent = r.Trial.Canaries
+	v.Proxies = 1 // a step without proxies is never starved
+	m.ok(c)
+	if r = m.running(); r.Steps[r.Step].Since != m.now {
+		m.t.Fatalf("the step has not restarted: %v", r)
+	}
+}
+
 func TestWhatStartsAQueue(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(*rolling){
