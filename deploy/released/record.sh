@@ -454,6 +454,16 @@ fi
 if [ "$level" -ge 32 ]; then
   ecpctl create fleet reverted --changes independent
 fi
+if [ "$level" -ge 34 ]; then # A new proxy replaces one that has run for at least 30 seconds.
+  envoy old-pod pods
+  within 60 "the old pod is connected" connected default 6
+  sleep 30
+  kill "${envoys[-1]}"
+  unset 'envoys[-1]'
+  envoy new-pod pods
+  retired() { ecpctl history --kind proxies_retired -o json | grep -q old-pod; }
+  within 60 "the old pod is retired" retired
+fi
 as carol viewer
 if ecpctl create tenant refused; then die "a viewer may create tenants"; fi
 as alice
