@@ -57,6 +57,13 @@ func nodeTLS(authorities string) (*xds.TLS, error) {
 // certify gives each proxy a certificate of its own. Without authorities they connect without TLS. They
 // offer the same key exchanges as Envoy 1.40: X25519 with ML-KEM first.
 func (s *proxySet) certify(authorities string) error {
+	return s.certifyAs(authorities, func(p *proxy) spiffe.Name {
+		return spiffe.Name{Tenant: tenantName, Fleet: fleetName(p.fleet), Proxy: p.id}
+	})
+}
+
+// certifyAs is like certify, with the identities that nameOf returns.
+func (s *proxySet) certifyAs(authorities string, nameOf func(*proxy) spiffe.Name) error {
 	if authorities == "" {
 		for _, p := range s.all {
 			p.credentials = insecure.NewCredentials()
@@ -68,8 +75,7 @@ func (s *proxySet) certify(authorities string) error {
 		return err
 	}
 	for _, p := range s.all {
-		who := spiffe.Name{Tenant: tenantName, Fleet: fleetName(p.fleet), Proxy: p.id}
-		pair, err := proxies.Issue(pki.Request{Who: who, For: certificateLife})
+		pair, err := proxies.Issue(pki.Request{Who: nameOf(p), For: certificateLife})
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -22,20 +23,23 @@ type proxyCounts struct {
 	// Failed counts the attempts that ended before the proxy was configured.
 	Failed    int    `json:"failed,omitempty"`
 	LastError string `json:"last_error,omitempty"`
+	// lastFailure is the error that LastError describes.
+	lastFailure error
 	// Outages are the times from the end of a stream until the next one was configured.
 	Outages []time.Duration `json:"outages,omitempty"`
 	// LastEndpoints is when a proxy last received a new endpoints marker. It is never reset.
 	LastEndpoints time.Time `json:"last_endpoints,omitzero"`
 }
 
-// clients are the proxies of one client process of the cluster benchmark.
+// clients are the proxies of one client process of the cluster benchmark, or of the proxies command.
 type clients struct {
-	nodes   []string
+	nodes   atomic.Pointer[[]string] // the xDS addresses; never empty
 	dialer  net.Dialer
 	all     []*retryingProxy
 	reports *metricReports // nil: the proxies send no metrics
 
 	roundRobin bool
+	running    sync.WaitGroup // the proxies that connect has started
 
 	// Only the goroutine that runs commands uses these.
 	expected markers
@@ -82,11 +86,12 @@ func newClients(o *options, nodes []string, process, processes int) (*clients, e
 	if err != nil {
 		return nil, err
 	}
-	c := &clients{nodes: nodes, roundRobin: o.roundRobin, dialer: net.Dialer{
+	c := &clients{roundRobin: o.roundRobin, dialer: net.Dialer{
 		// Each source address has its own ephemeral ports.
 		LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 1, byte(1+process))},
 		Timeout:   connectTimeout, KeepAlive: -1, Control: choosePortOnConnect,
 	}}
+	c.nodes.Store(&nodes)
 	if o.metrics > 0 {
 		c.reports = &metricReports{fixture: set.fixture, interval: o.metrics, began: time.Now()}
 	}
@@ -111,7 +116,7 @@ func choosePortOnConnect(_, _ string, socket syscall.RawConn) error {
 func (c *clients) do(ctx context.Context, o *options, line command) (a answer, err error) {
 	switch line.Do {
 	case "connect":
-		go c.connect(ctx, o.parallel)
+		go c.connect(ctx, c.all, o.parallel)
 	case "expect":
 		c.expected, c.pending = line.Markers, slices.Clone(c.all)
 	case "count":
@@ -124,19 +129,19 @@ func (c *clients) do(ctx context.Context, o *options, line command) (a answer, e
 
 // nextNode returns the node for a proxy's next attempt. The generated bootstraps use round robin. A
 // load balancer in front of the nodes chooses at random, possibly the node that has just failed.
-func (c *clients) nextNode(previous int) int {
+func (c *clients) nextNode(previous, nodes int) int {
 	if c.roundRobin {
-		return (previous + 1) % len(c.nodes)
+		return (previous + 1) % nodes
 	}
-	return rand.IntN(len(c.nodes))
+	return rand.IntN(nodes)
 }
 
-// connect starts the proxies. Only their first attempts are limited; nothing coordinates retries.
-func (c *clients) connect(ctx context.Context, parallel int) {
+// connect starts proxies. Only their first attempts are limited; nothing coordinates retries.
+func (c *clients) connect(ctx context.Context, proxies []*retryingProxy, parallel int) {
 	gate := make(chan struct{}, parallel)
-	for _, p := range c.all {
+	for _, p := range proxies {
 		gate <- struct{}{}
-		go p.run(ctx, sync.OnceFunc(func() { <-gate }))
+		c.running.Go(func() { p.run(ctx, sync.OnceFunc(func() { <-gate })) })
 	}
 }
 

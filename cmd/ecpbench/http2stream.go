@@ -9,6 +9,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net"
+	"net/url"
 	"os"
 	"slices"
 	"sync/atomic"
@@ -147,10 +148,31 @@ func (s *http2Stream) readFrame() error {
 		}
 	case *http2.HeadersFrame:
 		if f.StreamEnded() {
-			return errors.New("the node ended the stream")
+			return &streamEndedError{reason: grpcMessage(f.HeaderBlockFragment())}
 		}
 	case *http2.RSTStreamFrame:
 		return fmt.Errorf("the node reset the stream: %v", f.ErrCode)
 	}
 	return err
+}
+
+// streamEndedError reports that the node has sent the call's trailers.
+type streamEndedError struct {
+	reason string // the node's explanation, if it is known
+}
+
+func (*streamEndedError) Error() string { return "the node ended the stream" }
+
+// grpcMessage returns the status message in a header block, or "". Without the connection's HPACK
+// state, it can decode only the first block, which is where a node refuses a call.
+func grpcMessage(block []byte) string {
+	const tableSize = 4096 // the default of HTTP/2
+	fields, _ := hpack.NewDecoder(tableSize, nil).DecodeFull(block)
+	for _, field := range fields {
+		if field.Name == "grpc-message" {
+			message, _ := url.PathUnescape(field.Value)
+			return message
+		}
+	}
+	return ""
 }

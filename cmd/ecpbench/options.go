@@ -159,14 +159,22 @@ func checkNames(servers, names []string) error {
 // checkFiles checks that this process and the server may open a file per
 // connection.
 func (o *options) checkFiles() error {
-	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
-		return fmt.Errorf("read the limit of open files: %w", err)
+	limit, err := openFileLimit()
+	if err != nil {
+		return err
 	}
-	if uint64(o.streams)+spareFiles > limit.Cur {
-		return misuse("--streams is %d, but a process may open only %d files", o.streams, limit.Cur)
+	if uint64(o.streams)+spareFiles > limit {
+		return misuse("--streams is %d, but a process may open only %d files", o.streams, limit)
 	}
 	return nil
+}
+
+func openFileLimit() (uint64, error) {
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
+		return 0, fmt.Errorf("read the limit of open files: %w", err)
+	}
+	return limit.Cur, nil
 }
 
 // forProfile returns the options of the extra round that writes profiles.

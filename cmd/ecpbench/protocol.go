@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -34,6 +35,7 @@ const (
 	responseVersion, responseResources, responseType, responseNonce = 1, 2, 4, 5
 	resourceVersion, resourceName                                   = 1, 3
 	entryKey, entryValue                                            = 1, 2
+	deltaError, statusCode, statusMessage                           = 7, 1, 2
 	nodeID, nodeCluster                                             = 1, 2
 )
 
@@ -85,6 +87,14 @@ func (p protocol) ack(r *response, names []byte) payload {
 	b = appendString(b, stateVersion, r.version)
 	b = appendString(b, stateType, r.typeURL)
 	return payload{appendString(b, stateNonce, r.nonce), names}
+}
+
+// deltaNACK rejects a response of the delta protocol.
+func deltaNACK(r *response, reason string) payload {
+	status := protowire.AppendTag(nil, statusCode, protowire.VarintType)
+	status = protowire.AppendVarint(status, uint64(codes.InvalidArgument))
+	status = appendString(status, statusMessage, reason)
+	return append(delta.ack(r, nil), appendString(nil, deltaError, status))
 }
 
 // response is what a proxy reads of a response of either protocol.

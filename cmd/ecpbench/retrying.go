@@ -28,11 +28,26 @@ type markers struct {
 	Endpoints int `json:"endpoints"`
 }
 
+// reaction is how a proxy responds to changes. Every proxy accepts its initial configuration.
+type reaction int
+
+const (
+	accepting reaction = iota
+	rejecting          // rejects new and changed resources, and therefore accepts a rollback
+	silent             // sends neither ACKs nor NACKs
+)
+
+// rejectionReason is the error that a rejecting proxy reports.
+const rejectionReason = "simulated rejection by ecpbench proxies --rejecting"
+
 // retryingProxy is a proxy that keeps its configuration and reconnects when its stream ends. It
 // uses the delta protocol.
 type retryingProxy struct {
 	*proxy
 	clients *clients
+	// identity is the encoded node of the first request. If it is nil, the proxy sends only its ID and fleet.
+	identity []byte
+	reaction reaction
 	// versions has the version of each resource, by type and name.
 	versions map[string]map[string]string
 	backoff  time.Duration // upper limit of the next delay
@@ -46,14 +61,18 @@ type retryingProxy struct {
 // run keeps the proxy connected. It calls attempted after the first attempt.
 func (p *retryingProxy) run(ctx context.Context, attempted func()) {
 	p.backoff = baseBackoff
-	for node := rand.IntN(len(p.clients.nodes)); ; node = p.clients.nextNode(node) {
-		err := p.attempt(ctx, p.clients.nodes[node], attempted)
+	nodes := *p.clients.nodes.Load()
+	node := rand.IntN(len(nodes))
+	for {
+		err := p.attempt(ctx, nodes[node], attempted)
 		attempted()
 		p.disconnected(err)
 		if pause(ctx, rand.N(p.backoff)) != nil {
 			return
 		}
 		p.backoff = min(2*p.backoff, maxBackoff)
+		nodes = *p.clients.nodes.Load()
+		node = p.clients.nextNode(node, len(nodes))
 	}
 }
 
@@ -66,6 +85,7 @@ func (p *retryingProxy) attempt(ctx context.Context, address string, configured 
 	defer socket.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	context.AfterFunc(ctx, func() { _ = socket.Close() }) // interrupts a read
 	stream := newHTTP2Stream(socket, "/"+aggregatedService+"/"+delta.method())
 	return p.exchange(stream, sync.OnceFunc(func() {
 		configured()
@@ -115,6 +135,9 @@ func (c *timedHello) Read(b []byte) (int, error) {
 // after another, and a reconnecting proxy to all at once. Listeners come last in both cases.
 func (p *retryingProxy) exchange(stream *http2Stream, configured func()) error {
 	unsubscribed := []string{fsm.TypeCluster, fsm.TypeEndpoints, fsm.TypeListener}
+	if p.names == nil {
+		unsubscribed = []string{fsm.TypeCluster, fsm.TypeListener}
+	}
 	r := &response{wanted: p.set.delivery.Load, keep: true}
 	for subscribe := true; ; {
 		for subscribe && len(unsubscribed) > 0 {
@@ -130,8 +153,7 @@ func (p *retryingProxy) exchange(stream *http2Stream, configured func()) error {
 		}
 		p.backoff = baseBackoff
 		subscribe = p.versions[r.typeURL] == nil
-		p.store(r)
-		stream.send(delta.ack(r, nil))
+		p.respond(stream, r)
 		if r.typeURL == fsm.TypeListener {
 			p.settled()
 			configured()
@@ -139,11 +161,37 @@ func (p *retryingProxy) exchange(stream *http2Stream, configured func()) error {
 	}
 }
 
+// respond accepts, rejects or ignores a response.
+func (p *retryingProxy) respond(stream *http2Stream, r *response) {
+	configured := p.versions[r.typeURL] != nil
+	switch {
+	case configured && p.reaction == silent:
+	case configured && p.reaction == rejecting && p.changedBy(r):
+		stream.send(deltaNACK(r, rejectionReason))
+	default:
+		p.store(r)
+		stream.send(delta.ack(r, nil))
+	}
+}
+
+// changedBy reports whether a response has a resource that the proxy does not have in that version.
+func (p *retryingProxy) changedBy(r *response) (changed bool) {
+	r.eachResource(func(name, version, _ []byte) {
+		if p.versions[r.typeURL][string(name)] != string(version) {
+			changed = true
+		}
+	})
+	return changed
+}
+
 func (p *retryingProxy) subscription(typeURL string) payload {
 	var fields, initial []byte
 	switch typeURL {
 	case fsm.TypeCluster:
-		fields = delta.node(p.id, fleetName(p.fleet))
+		fields = p.identity
+		if fields == nil {
+			fields = delta.node(p.id, fleetName(p.fleet))
+		}
 	case fsm.TypeEndpoints:
 		fields = p.names
 	}
@@ -203,7 +251,17 @@ func (p *retryingProxy) disconnected(err error) {
 		p.connected, p.lostAt = false, time.Now()
 		return
 	}
-	p.clients.record(func(c *proxyCounts) { c.Failed, c.LastError = c.Failed+1, err.Error() })
+	p.clients.record(func(c *proxyCounts) {
+		c.Failed++
+		c.LastError = err.Error()
+		c.lastFailure = err
+	})
+}
+
+func (p *retryingProxy) isConnected() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.connected
 }
 
 // has reports whether the proxy is connected and has these markers.
