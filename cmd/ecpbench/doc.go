@@ -38,6 +38,9 @@
 //
 // The api command uses the same proxies with three nodes, and times REST requests meanwhile.
 //
+// The proxies command measures nothing. It connects those proxies, in the main process, to a cluster
+// that is already running.
+//
 // With --release, api, fanout, connect, write, failover, requests and sites compare two versions.
 //
 // A run has several rounds. Each round measures every server once, and alternate rounds reverse the

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"os"
+	"slices"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -11,7 +12,7 @@ import (
 // TestMain lets the test binary run as a child process: ecpbench starts itself
 // again.
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && (os.Args[1] == "server" || os.Args[1] == "clients" || os.Args[1] == "newcomers") {
+	if len(os.Args) > 1 && slices.Contains([]string{"server", "clients", "newcomers", "proxies"}, os.Args[1]) {
 		os.Exit(run(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
 	// The race detector makes each child process sleep for a second at its end.
