@@ -42,7 +42,8 @@ type stream struct {
 	// changes it. justStarted: the proxy first gets the stable revision, on which it can fall back.
 	view        atomic.Pointer[content.View]
 	justStarted atomic.Bool
-	// fresh means that the proxy claimed no resources when the stream began.
+	// fresh means that the proxy has just started: it claimed no resources when the stream began, and
+	// it is not a gRPC client.
 	fresh bool
 	// logRole is guarded by hub.mu.
 	logRole logRole

@@ -161,7 +161,19 @@ func TestProxylessGRPCServer(t *testing.T) {
 	}
 	serveGreeter(t, server, ln)
 
-	c.ecpctl(0, fmt.Sprintf(`---
+	c.ecpctl(0, serverListener(address), "apply", "-f", "-", "--fleet", "mesh", "--wait=2m")
+
+	conn := dialGreeter(t, address)
+	testkit.Eventually(t, "the server has its listener and route", func() error { return greets(conn, address) })
+	if mode := <-modes; mode != connectivity.ServingModeServing {
+		t.Errorf("the server's first mode is %v, want %v", mode, connectivity.ServingModeServing)
+	}
+	testkit.Eventually(t, "the server is registered", func() error { return c.synced("grpc-server", 1) })
+}
+
+// serverListener returns the listener and the routes of a gRPC server.
+func serverListener(address string) string {
+	return fmt.Sprintf(`---
 "@type": type.googleapis.com/envoy.config.listener.v3.Listener
 name: grpc/server?listening_address=%[1]s
 address: {socket_address: {address: 127.0.0.1, port_value: %[2]s}}
@@ -182,14 +194,7 @@ virtual_hosts:
   - name: all
     domains: ["*"]
     routes: [{match: {prefix: ""}, non_forwarding_action: {}}]
-`, address, portOf(address)), "apply", "-f", "-", "--fleet", "mesh", "--wait=2m")
-
-	conn := dialGreeter(t, address)
-	testkit.Eventually(t, "the server has its listener and route", func() error { return greets(conn, address) })
-	if mode := <-modes; mode != connectivity.ServingModeServing {
-		t.Errorf("the server's first mode is %v, want %v", mode, connectivity.ServingModeServing)
-	}
-	testkit.Eventually(t, "the server is registered", func() error { return c.synced("grpc-server", 1) })
+`, address, portOf(address))
 }
 
 // greeter is the common interface of both kinds of gRPC server.
