@@ -1,6 +1,8 @@
 package bootstrap_test
 
 import (
+	"encoding/json"
+	"maps"
 	"testing"
 
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
@@ -16,6 +18,25 @@ func TestBootstrapRefuses(t *testing.T) {
 	} {
 		if out, err := bootstrap.Envoy(o); err == nil {
 			t.Errorf("%s: no error but\n%s", name, out)
+		}
+	}
+}
+
+// gRPC for Node.js cannot read a bootstrap without node.locality.
+func TestGRPCAlwaysHasALocality(t *testing.T) {
+	for zone, want := range map[string]map[string]string{"": {}, "eu-1a": {"zone": "eu-1a"}} {
+		text, err := bootstrap.GRPC(bootstrap.Options{Proxy: "p", Fleet: "f", XDS: []string{"a:1"}, Zone: zone}, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got struct {
+			Node struct{ Locality map[string]string }
+		}
+		if err := json.Unmarshal(text, &got); err != nil {
+			t.Fatal(err)
+		}
+		if got.Node.Locality == nil || !maps.Equal(got.Node.Locality, want) {
+			t.Errorf("want the locality %v in:\n%s", want, text)
 		}
 	}
 }

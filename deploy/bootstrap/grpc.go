@@ -30,6 +30,9 @@ func GRPC(o Options, dir string) ([]byte, error) {
 	}
 	self := node(o)
 	delete(self, "client_features") // the library announces its own
+	if self["locality"] == nil {
+		self["locality"] = object{} // gRPC for Node.js requires the field
+	}
 	out := object{
 		"node": self,
 		// A server asks for this listener. gRPC has no default name for it.
