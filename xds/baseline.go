@@ -1,6 +1,7 @@
 package xds
 
 import (
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/xds/session"
 )
@@ -43,4 +44,24 @@ func (h *hub) baselineOf(key fleetKey, revision uint64) *session.Baseline {
 // Baseline lets the stream's session tell whether a rejection counts against a revision.
 func (st *stream) Baseline(revision uint64) *session.Baseline {
 	return st.server.hub.baselineOf(st.fleet.key, revision)
+}
+
+// RevisionBeforeCanary lets the stream's session check a gRPC client's listeners at the same stage as
+// route configurations (see fsm.Delivery.Checked). It returns nil outside a rollout's canary step.
+func (st *stream) RevisionBeforeCanary(revision uint64) *fsm.Revision {
+	h := st.server.hub
+	h.mu.Lock()
+	state := h.state
+	h.mu.Unlock()
+	r, ok := state.Rollout(st.id.Tenant, st.id.Fleet, revision)
+	if !ok || r.From == 0 {
+		return nil
+	}
+	hasCanaries := r.Steps[0].GetStep().GetProxies() > 0
+	inFirstStep := r.Step == 0 && r.SpreadAt == 0
+	if !hasCanaries || !inFirstStep {
+		return nil
+	}
+	before, _ := state.Revision(r.Tenant, r.Fleet, r.From)
+	return before
 }

@@ -23,6 +23,7 @@
 //	heartbeat.go  TTL renewal
 //	probe.go      keeping probes out of the proxy's status
 //	sync.go       the proxy's sync status, and why it is pending
+//	unchecked.go  routes to missing clusters, which gRPC clients accept
 //
 // The resources that the proxy rejects are parked, or the whole response if they cannot be told
 // apart: they are not sent again, the valid remainder of the change is still sent, and its removals

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -51,8 +50,10 @@ func (m Moment) Sync(revision uint64) *fsmpb.ProxySync {
 		p.State, p.WaitingFor = fsmpb.ProxySync_REJECTED, m.WaitingFor()
 		p.RejectedType, p.RejectedDetail = t.kind.URL, t.rejected.detail
 		p.RejectedNames = m.isolationOf(t).culprits()
-	} else if unknown := m.unchecked(); unknown != "" {
-		p.State, p.RejectedType, p.RejectedDetail = fsmpb.ProxySync_REJECTED, fsm.TypeRoute, unknown
+	} else if unknown := m.unknownCluster(); unknown != nil {
+		p.State = fsmpb.ProxySync_REJECTED
+		p.RejectedType = unknown.typeURL
+		p.RejectedDetail = unknown.String()
 	} else if t != nil || late || m.view == nil || p.Revision < revision || m.missing() != "" {
 		p.State, p.WaitingFor = fsmpb.ProxySync_PENDING, m.WaitingFor()
 		if m.view != nil && m.view.Revision < revision && p.WaitingFor == "" {
@@ -83,7 +84,7 @@ func (m Moment) Changes() (at time.Time) {
 
 // Has returns the newest revision with which the proxy is synced, 0 for none.
 func (m Moment) Has() uint64 {
-	if has := m.Revision(); has > 0 && m.rejecting(has) == nil && m.unchecked() == "" && m.missing() == "" {
+	if has := m.Revision(); has > 0 && m.rejecting(has) == nil && m.unknownCluster() == nil && m.missing() == "" {
 		return has
 	}
 	return 0
@@ -94,7 +95,7 @@ func (m Moment) Rejects() bool {
 	inFlight := func(t *typeState) bool {
 		return t.awaitsAnswer() && !m.resending(t) && m.now.Sub(t.inFlight.since) < m.config.GateTimeout
 	}
-	return m.unchecked() != "" || m.rejecting(m.view.Revision) != nil && !m.awaitsTurn() && !slices.ContainsFunc(m.types, inFlight)
+	return m.unknownCluster() != nil || m.rejecting(m.view.Revision) != nil && !m.awaitsTurn() && !slices.ContainsFunc(m.types, inFlight)
 }
 
 // AcceptedAfter returns when the proxy last accepted something after a time, now if it has not.
@@ -345,26 +346,6 @@ func (s *Session) Subscription(url string) *content.Subscription {
 		return t.sub
 	}
 	return nil
-}
-
-// unchecked describes a route to a cluster that does not exist, if the proxy has accepted one without a
-// check; it is empty if there is none. That happens with gRPC clients: they do not know
-// validate_clusters, accept the route, and their calls fail some seconds later. Only clients that ask for
-// clusters by name are judged. An Envoy asks for all, and may have more clusters in its bootstrap.
-func (m Moment) unchecked() string {
-	if m.view == nil || len(m.view.MissingClusters) == 0 || m.Protocol != content.StateOfTheWorld {
-		return ""
-	}
-	clusters, routes := m.find(fsm.TypeCluster), m.find(fsm.TypeRoute)
-	if clusters == nil || clusters.sub.Wildcard || routes == nil || routes.revision() < m.view.Revision {
-		return ""
-	}
-	for _, name := range routes.sub.Names {
-		if cluster, ok := m.view.MissingClusters[name]; ok {
-			return fmt.Sprintf("route %s: unknown cluster '%s'", name, cluster)
-		}
-	}
-	return ""
 }
 
 func laterOf(a, b time.Time) time.Time {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
 func TestFieldNumbers(t *testing.T) {
@@ -24,6 +25,7 @@ func TestFieldNumbers(t *testing.T) {
 		fields  numbers
 	}{
 		{&anypb.Any{}, numbers{"type_url": AnyType, "value": AnyValue}},
+		{&wrapperspb.BoolValue{}, numbers{"value": WrappedValue}},
 		{&corev3.TypedExtensionConfig{}, numbers{"typed_config": ExtensionConfig}},
 		{&listenerv3.Listener{}, numbers{
 			"filter_chains": ListenerChains, "api_listener": ListenerAPI, "default_filter_chain": ListenerDefaultChain,
@@ -59,7 +61,7 @@ func TestFieldNumbers(t *testing.T) {
 		{&routev3.ScopedRouteConfiguration_Key_Fragment{}, numbers{"string_key": FragmentText}},
 		{&routev3.RouteConfiguration{}, numbers{
 			"name": TableName, "virtual_hosts": TableHosts, "vhds": TableVHDS,
-			"max_direct_response_body_size_bytes": TableBodyLimit,
+			"max_direct_response_body_size_bytes": TableBodyLimit, "validate_clusters": TableValidateClusters,
 		}},
 		{&routev3.Vhds{}, numbers{"config_source": VHDSSource}},
 		{&routev3.VirtualHost{}, numbers{

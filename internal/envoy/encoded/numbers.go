@@ -7,6 +7,9 @@ const (
 	ExtensionConfig = 2
 )
 
+// WrappedValue is the only field of BoolValue and the other wrapper types.
+const WrappedValue = 1
+
 // Fields of Listener and ApiListener.
 const (
 	ListenerChains       = 3
@@ -72,11 +75,12 @@ const (
 
 // Fields of RouteConfiguration, which is called a table here, and Vhds.
 const (
-	TableName      = 1
-	TableHosts     = 2
-	TableVHDS      = 9
-	TableBodyLimit = 11
-	VHDSSource     = 1
+	TableName             = 1
+	TableHosts            = 2
+	TableValidateClusters = 7
+	TableVHDS             = 9
+	TableBodyLimit        = 11
+	VHDSSource            = 1
 )
 
 // Fields of VirtualHost.

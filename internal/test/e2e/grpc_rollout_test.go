@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"fmt"
 	"net"
 	"strings"
 	"testing"
@@ -103,4 +104,27 @@ func TestNewGRPCServerDuringTheBakeTime(t *testing.T) {
 		}
 		return status.Code(err) == codes.PermissionDenied
 	})
+}
+
+// gRPC accepts a listener whose own routes name a missing cluster, and then fails every call.
+func TestGRPCListenerWithAnUnknownCluster(t *testing.T) {
+	t.Parallel()
+	m := startMesh(t)
+	routeTo := func(cluster string) string {
+		const rds = `rds: {route_config_name: "greeter", config_source: {ads: {}, resource_api_version: V3}}`
+		const inline = `route_config: {virtual_hosts: [{name: all, domains: ["*"], ` +
+			`routes: [{match: {prefix: ""}, route: {cluster: %s}}]}]}`
+		return strings.Replace(m.names.withFilter(faultFilter), rds, fmt.Sprintf(inline, cluster), 1)
+	}
+
+	const reason = "listener greeter: unknown cluster 'b'"
+	if out := m.apply(4, routeTo("b")); !strings.Contains(out, reason) {
+		t.Errorf("the output lacks %q:\n%s", reason, out)
+	}
+	m.awaitBackend(m.backend)
+
+	// The same listener is accepted together with its cluster.
+	second := startGreeter(t)
+	m.apply(0, routeTo("b")+m.names.routeTo("b", second))
+	m.awaitBackend(second)
 }
