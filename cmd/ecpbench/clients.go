@@ -8,7 +8,6 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -33,7 +32,7 @@ type proxyCounts struct {
 
 // clients are the proxies of one client process of the cluster benchmark, or of the proxies command.
 type clients struct {
-	nodes   atomic.Pointer[[]string] // the xDS addresses; never empty
+	nodes   []string
 	dialer  net.Dialer
 	all     []*retryingProxy
 	reports *metricReports // nil: the proxies send no metrics
@@ -86,12 +85,11 @@ func newClients(o *options, nodes []string, process, processes int) (*clients, e
 	if err != nil {
 		return nil, err
 	}
-	c := &clients{roundRobin: o.roundRobin, dialer: net.Dialer{
+	c := &clients{nodes: nodes, roundRobin: o.roundRobin, dialer: net.Dialer{
 		// Each source address has its own ephemeral ports.
 		LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 1, byte(1+process))},
 		Timeout:   connectTimeout, KeepAlive: -1, Control: choosePortOnConnect,
 	}}
-	c.nodes.Store(&nodes)
 	if o.metrics > 0 {
 		c.reports = &metricReports{fixture: set.fixture, interval: o.metrics, began: time.Now()}
 	}
@@ -129,11 +127,11 @@ func (c *clients) do(ctx context.Context, o *options, line command) (a answer, e
 
 // nextNode returns the node for a proxy's next attempt. The generated bootstraps use round robin. A
 // load balancer in front of the nodes chooses at random, possibly the node that has just failed.
-func (c *clients) nextNode(previous, nodes int) int {
+func (c *clients) nextNode(previous int) int {
 	if c.roundRobin {
-		return (previous + 1) % nodes
+		return (previous + 1) % len(c.nodes)
 	}
-	return rand.IntN(nodes)
+	return rand.IntN(len(c.nodes))
 }
 
 // connect starts proxies. Only their first attempts are limited; nothing coordinates retries.

@@ -61,18 +61,14 @@ type retryingProxy struct {
 // run keeps the proxy connected. It calls attempted after the first attempt.
 func (p *retryingProxy) run(ctx context.Context, attempted func()) {
 	p.backoff = baseBackoff
-	nodes := *p.clients.nodes.Load()
-	node := rand.IntN(len(nodes))
-	for {
-		err := p.attempt(ctx, nodes[node], attempted)
+	for node := rand.IntN(len(p.clients.nodes)); ; node = p.clients.nextNode(node) {
+		err := p.attempt(ctx, p.clients.nodes[node], attempted)
 		attempted()
 		p.disconnected(err)
 		if pause(ctx, rand.N(p.backoff)) != nil {
 			return
 		}
 		p.backoff = min(2*p.backoff, maxBackoff)
-		nodes = *p.clients.nodes.Load()
-		node = p.clients.nextNode(node, len(nodes))
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,7 +14,7 @@ import (
 )
 
 const (
-	// progressEvery is the time between two updates of the progress line and the node addresses.
+	// progressEvery is the time between two updates of the progress line.
 	progressEvery = 2 * time.Second
 	// concurrentConnects is how many proxies make their first attempt at the same time.
 	concurrentConnects = 64
@@ -40,11 +39,15 @@ type simulation struct {
 func (s *simulation) run(ctx context.Context) error {
 	stop, abort, release := watchSignals(ctx)
 	defer release()
-	api, cluster, err := s.discover(stop)
+	api, err := client.New(s.apiOptions)
 	if err != nil {
-		return err
+		return misuse("--server: %w", err)
 	}
 	defer api.Close()
+	cluster, err := api.Cluster(stop)
+	if err != nil {
+		return explainAPIError(err, s.apiOptions.Servers)
+	}
 	if s.options.cleanUp != "" {
 		s.fleet = &simulatedFleet{api: api, name: s.options.cleanUp}
 		return s.cleanUpEarlierRun(stop)
@@ -52,49 +55,27 @@ func (s *simulation) run(ctx context.Context) error {
 
 	addresses := s.xdsAddresses(cluster)
 	if len(addresses) == 0 {
-		return errors.New("the cluster returned no xDS addresses (only cluster administrators can see them); specify them with --xds")
+		return errors.New("only cluster administrators can see the nodes' xDS addresses; specify them with --xds")
 	}
 	s.fleet = newSimulatedFleet(api)
-	if s.clients, err = newSimulatedProxies(s.options, s.fleet, addresses); err != nil {
+	s.clients, err = newSimulatedProxies(s.options, s.fleet, addresses)
+	if err != nil {
 		return err
 	}
 	// The first signal does not cancel these writes, which could otherwise land after the clean-up.
-	err = s.fleet.create(abort)
+	err = s.fleet.create(abort, s.options.strategy())
 	if err == nil {
-		s.print("Created fleet %s. Connecting %d proxies to %s.", s.fleet.name, s.options.proxies, strings.Join(addresses, ", "))
+		s.print("Created fleet %s. Connecting %d proxies to %s.",
+			s.fleet.name, s.options.proxies, strings.Join(addresses, ", "))
 		err = s.simulate(stop)
+		if stop.Err() != nil {
+			err = nil // the user has ended the run, possibly before the first proxy connected
+		}
 	}
 	if !s.fleet.mayExist {
 		return err
 	}
 	return errors.Join(err, s.cleanUp(abort))
-}
-
-// discover asks the cluster for its nodes. The returned client also knows the nodes' own REST
-// addresses, so that the clean-up survives the loss of the node that the user has named.
-func (s *simulation) discover(ctx context.Context) (*client.Client, *wire.Cluster, error) {
-	o := s.apiOptions
-	first, err := client.New(o)
-	if err != nil {
-		return nil, nil, misuse("--server: %w", err)
-	}
-	defer first.Close()
-	cluster, err := first.Cluster(ctx)
-	if err != nil {
-		return nil, nil, explainAPIError(err, o.Servers)
-	}
-	scheme := "http://"
-	if slices.ContainsFunc(o.Servers, func(server string) bool { return strings.Contains(server, "https://") }) {
-		scheme = "https://"
-	}
-	o.Servers = slices.Clone(o.Servers)
-	for _, node := range cluster.Nodes {
-		if node.APIAddress != "" && !slices.Contains(o.Servers, scheme+node.APIAddress) {
-			o.Servers = append(o.Servers, scheme+node.APIAddress)
-		}
-	}
-	api, err := client.New(o)
-	return api, cluster, err
 }
 
 // explainAPIError adds the next step to an error of the first request.
@@ -135,32 +116,31 @@ func (s *simulation) simulate(stop context.Context) error {
 
 	// One proxy goes first, so that a wrong address or certificate does not cause thousands of failures.
 	c.connect(ctx, c.all[:1], 1)
-	err := s.awaitFirstProxy(ctx)
-	if stop.Err() != nil {
-		return nil // the user has ended the run
-	}
-	if err != nil {
+	if err := s.awaitFirstProxy(ctx); err != nil {
 		return err
 	}
 	s.suggestCommands()
 	c.running.Go(func() { c.connect(ctx, c.all[1:], concurrentConnects) })
+	s.reportProgress(ctx)
+	return nil
+}
 
+// reportProgress prints a line whenever the counts change, until the context ends.
+func (s *simulation) reportProgress(ctx context.Context) {
 	var previous string
 	for pause(ctx, progressEvery) == nil {
-		s.refreshNodes(ctx)
 		line := s.progress(ctx)
 		if line != previous && ctx.Err() == nil {
 			s.print("%s  %s", time.Now().Format(time.TimeOnly), line)
 		}
 		previous = line
 	}
-	return nil
 }
 
 func (s *simulation) awaitFirstProxy(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, firstProxyTimeout, errors.New("timed out"))
 	defer cancel()
-	remaining := len(*s.clients.nodes.Load()) + extraAttempts
+	remaining := len(s.clients.nodes) + extraAttempts
 	err := poll(ctx, func() (string, error) {
 		if s.clients.all[0].isConnected() {
 			return "", nil
@@ -197,20 +177,8 @@ Open the console, or try in another terminal:
   ecpctl expose simulated.localhost 127.0.0.1:10080 --no-tls --fleet %[1]s%[2]s  # starts a rollout
   ecpctl rollout status --fleet %[1]s%[2]s
 
-While this fleet exists, give other ecpctl commands --fleet too. Ctrl-C deletes it.
+While this fleet exists, commands for the tenant's other fleets need --fleet too. Ctrl-C deletes it.
 `, s.fleet.name, s.connectionFlags)
-}
-
-// refreshNodes lets the proxies find nodes that have joined. After an error, which the progress line
-// reports too, they keep the addresses that they have.
-func (s *simulation) refreshNodes(ctx context.Context) {
-	cluster, err := s.fleet.api.Cluster(ctx)
-	if err != nil {
-		return
-	}
-	if addresses := s.xdsAddresses(cluster); len(addresses) > 0 {
-		s.clients.nodes.Store(&addresses)
-	}
 }
 
 // progress describes the connections as the proxies see them, and the fleet as the cluster sees it.

@@ -41,7 +41,8 @@ listeners, and reconnect as Envoy does. They serve no traffic, send no metrics, 
 subscribe to routes, endpoints or secrets.
 
 Each run creates a fleet with a random name. On exit, it deletes that fleet and the records of
-its proxies. The events remain in the history and in the reports.
+its proxies. The events remain in the history and in the reports. With --rejecting, the fleet
+sends each change to all proxies at once, and does not roll it back.
 
 The connection flags and their variables work as in ecpctl, but contexts are not read. With
 --pki-dir, each proxy gets its own certificate, and does not verify the node's certificate.`,
@@ -53,6 +54,9 @@ The connection flags and their variables work as in ecpctl, but contexts are not
 	o.addFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		a.started = true
+		if cmd.Flags().Changed("clean-up") && o.cleanUp == "" {
+			return misuse("--clean-up needs the name of a fleet")
+		}
 		if err := o.check(); err != nil {
 			return err
 		}
@@ -68,7 +72,7 @@ The connection flags and their variables work as in ecpctl, but contexts are not
 
 func (o *simulationOptions) addFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.proxies, "proxies", 2000, "number of proxies, each with one connection")
-	f.IntVar(&o.rejecting, "rejecting", 0, "number of proxies that reject every change; they share an older build")
+	f.IntVar(&o.rejecting, "rejecting", 0, "number of proxies that reject new and changed resources; they share an older build")
 	f.IntVar(&o.silent, "silent", 0, "number of proxies that never acknowledge a change")
 	f.StringSliceVar(&o.servers, "server", nil, "REST addresses of nodes, as `URL[,URL...]` (ECP_SERVER; default "+defaultServer+")")
 	f.StringVar(&o.tenant, "tenant", "", "tenant of the fleet (ECP_TENANT; default \""+client.DefaultTenant+"\")")
@@ -101,10 +105,19 @@ func (o *simulationOptions) check() error {
 		return err
 	}
 	if needed := uint64(o.proxies) + spareFiles; needed > limit {
-		return misuse(`%d proxies need %d open files, but a process may open only %d files; lower --proxies, or raise the limit with "ulimit -n %[2]d"`,
-			o.proxies, needed, limit)
+		return misuse(`%d proxies need %d open files, but a process may open only %d files; `+
+			`lower --proxies, or raise the limit with "ulimit -n %[2]d"`, o.proxies, needed, limit)
 	}
 	return nil
+}
+
+// strategy returns the fleet's rollout strategy, or nil for the default. The default would roll back
+// after the first rejection, so nobody would see the rejecting proxies.
+func (o *simulationOptions) strategy() *wire.Strategy {
+	if o.rejecting == 0 {
+		return nil
+	}
+	return &wire.Strategy{Steps: []wire.StrategyStep{{Percent: 100}}, OnFailure: wire.OnFailureHold}
 }
 
 // clientOptions combines the connection flags with the environment. Flags take precedence.

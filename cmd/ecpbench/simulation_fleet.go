@@ -65,8 +65,9 @@ func newSimulatedFleet(api *client.Client) *simulatedFleet {
 
 func (f *simulatedFleet) proxyID(i int) string { return fmt.Sprintf("%s-%05d", f.name, i) }
 
-// create creates the fleet with its first revision. It leaves an existing fleet unchanged.
-func (f *simulatedFleet) create(ctx context.Context) error {
+// create creates the fleet with its first revision. It leaves an existing fleet unchanged. A nil
+// strategy means the default.
+func (f *simulatedFleet) create(ctx context.Context, strategy *wire.Strategy) error {
 	_, err := f.api.GetFleet(ctx, f.name)
 	if err == nil {
 		return fmt.Errorf("fleet %s already exists; nothing was written; run the command again to get another name", f.name)
@@ -74,7 +75,10 @@ func (f *simulatedFleet) create(ctx context.Context) error {
 	if client.CodeOf(err) != wire.CodeFleetNotFound {
 		return fmt.Errorf("create fleet %s: %w", f.name, err)
 	}
-	_, err = f.api.PutFleet(ctx, f.name, wire.FleetPut{Labels: map[string]string{ownerLabel: ownerValue}})
+	_, err = f.api.PutFleet(ctx, f.name, wire.FleetPut{
+		Labels:   map[string]string{ownerLabel: ownerValue},
+		Settings: &wire.FleetSettings{Strategy: strategy},
+	})
 	f.mayExist = err == nil || errors.Is(err, client.ErrOutcomeUnknown)
 	if err != nil {
 		return fmt.Errorf("create fleet %s: %w", f.name, err)

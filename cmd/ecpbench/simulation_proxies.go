@@ -19,8 +19,7 @@ const (
 
 // newSimulatedProxies returns the proxies of the proxies command. None is connected yet.
 func newSimulatedProxies(o *simulationOptions, fleet *simulatedFleet, addresses []string) (*clients, error) {
-	c := &clients{roundRobin: true, dialer: net.Dialer{Timeout: connectTimeout, KeepAlive: -1}}
-	c.nodes.Store(&addresses)
+	c := &clients{nodes: addresses, roundRobin: true, dialer: net.Dialer{Timeout: connectTimeout, KeepAlive: -1}}
 	set := &proxySet{protocol: delta, fixture: &fixture{}}
 	for i := range o.proxies {
 		p := &retryingProxy{

@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/signal"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -15,10 +13,11 @@ import (
 // timeout signal both their child and its process group.
 const duplicateSignalWithin = 250 * time.Millisecond
 
-// watchSignals returns two contexts. stop ends with the first signal, with ctx, or with the "go run"
-// that has started this process. abort ends only with a second signal, so it suits the clean-up.
+// watchSignals returns two contexts. stop ends with the first signal, or with ctx. abort ends only
+// with a second signal, so it suits the clean-up.
 //
-// The signals remain caught after release, so that none can kill the process before it has said what is left.
+// The signals remain caught after release, so that none can kill the process before it has printed
+// what remains to be deleted.
 func watchSignals(ctx context.Context) (stop, abort context.Context, release func()) {
 	abort, cancelAbort := context.WithCancel(context.WithoutCancel(ctx))
 	stop, cancelStop := context.WithCancel(ctx)
@@ -33,8 +32,8 @@ func watchSignals(ctx context.Context) (stop, abort context.Context, release fun
 	// Ctrl-C also ends a reader such as tee. The next line of output must not kill this process.
 	signal.Ignore(syscall.SIGPIPE)
 
-	var watchers sync.WaitGroup
-	watchers.Go(func() {
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
 		var first time.Time
 		for {
 			select {
@@ -51,23 +50,9 @@ func watchSignals(ctx context.Context) (stop, abort context.Context, release fun
 			cancelStop()
 		}
 	})
-	// The go command dies of SIGTERM without forwarding the signal.
-	if parent := os.Getppid(); isGoCommand(parent) {
-		watchers.Go(func() {
-			for os.Getppid() == parent && stop.Err() == nil {
-				_ = pause(stop, pollEvery)
-			}
-			cancelStop()
-		})
-	}
 	return stop, abort, func() {
 		cancelStop()
 		cancelAbort()
-		watchers.Wait()
+		watcher.Wait()
 	}
-}
-
-func isGoCommand(pid int) bool {
-	name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
-	return err == nil && strings.TrimSpace(string(name)) == "go"
 }

@@ -152,7 +152,7 @@ func TestProxiesFollowTheCluster(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 3, nil)
 	api := apiOf(t, c, "")
-	p := startProxies(t, c.URLs()[0], "--proxies", "60")
+	p := startProxies(t, strings.Join(c.URLs(), ","), "--proxies", "60")
 	fleet := p.fleet()
 	awaitCounts(t, api, fleet, wire.ProxyCounts{Connected: 60, Synced: 60})
 
@@ -167,7 +167,7 @@ func TestProxiesFollowTheCluster(t *testing.T) {
 		t.Errorf("zones %v, builds %v and nodes %v", zones, builds, nodes)
 	}
 
-	// The command was given only this node's address, and must clean up without it.
+	// The proxies move to the other nodes, and the clean-up works without this one.
 	check(t, c.Nodes[0].Stop(t.Context()))
 	staged := &wire.Strategy{Steps: []wire.StrategyStep{{Proxies: 1, Bake: "10ms"}, {Percent: 100}}, Bake: "10ms"}
 	revision := changeFleet(t, api, fleet, staged)
@@ -189,7 +189,17 @@ func TestProxiesRejectOrStaySilent(t *testing.T) {
 	api := apiOf(t, c, "")
 	fleet := startProxies(t, c.URLs()[0], "--proxies", "10", "--rejecting", "3", "--silent", "2").fleet()
 	awaitCounts(t, api, fleet, wire.ProxyCounts{Connected: 10, Synced: 10})
-	changeFleet(t, api, fleet, &wire.Strategy{Steps: []wire.StrategyStep{{Percent: 100}}, OnFailure: wire.OnFailureHold})
+	revision := changeFleet(t, api, fleet, nil)
+	testkit.Eventually(t, "the pause of the rollout", func() error {
+		f, err := api.GetFleet(t.Context(), fleet)
+		if err == nil && f.Revision != revision {
+			t.Fatalf("the change was rolled back, so its rejections are no longer visible: %+v", f)
+		}
+		if err == nil && f.State != wire.RolloutPaused {
+			err = fmt.Errorf("the fleet is %s", f.State)
+		}
+		return err
+	})
 	awaitCounts(t, api, fleet, wire.ProxyCounts{Connected: 10, Synced: 5, Rejected: 3, Pending: 2})
 
 	back := wire.Rollback{To: 1, Strategy: &wire.Strategy{Preset: atOnce}}
@@ -221,7 +231,7 @@ func TestProxiesDeleteOnlyTheirOwn(t *testing.T) {
 	wantContents(t, api, 0, users)
 
 	taken := &simulatedFleet{api: api, name: users}
-	if err := taken.create(t.Context()); err == nil || taken.mayExist {
+	if err := taken.create(t.Context(), nil); err == nil || taken.mayExist {
 		t.Errorf("creating a fleet whose name is taken: %v", err)
 	}
 }
@@ -255,22 +265,6 @@ func TestProxiesSayWhatIsLeft(t *testing.T) {
 		return strings.Contains(p.output(), "may remain")
 	})
 	p.wantExit(exitFailed, "interrupted", "ecpbench proxies --clean-up "+p.fleet()+" --server "+c.URLs()[0])
-}
-
-// "go run" dies of SIGTERM without forwarding it. A shell named "go" does the same.
-func TestProxiesEndWithGoRun(t *testing.T) {
-	t.Parallel()
-	c := startNodes(t, 1, nil)
-	self, err := os.Executable()
-	check(t, err)
-	launcher := filepath.Join(t.TempDir(), "go")
-	check(t, os.Symlink("/bin/sh", launcher))
-	p := startLogged(t, launcher, "-c", `"$0" proxies --proxies 2 --server "$1"; true`, self, c.URLs()[0])
-	api := apiOf(t, c, "")
-	awaitCounts(t, api, p.fleet(), wire.ProxyCounts{Connected: 2, Synced: 2})
-	p.signal(syscall.SIGTERM)
-	p.await("Deleted fleet")
-	wantContents(t, api, 0)
 }
 
 func TestProxiesWithTokenAndTLS(t *testing.T) {
@@ -309,9 +303,12 @@ func TestProxiesWithTokenAndTLS(t *testing.T) {
 
 func TestProxiesExplainAFailedStart(t *testing.T) {
 	t.Parallel()
-	const refusing = "http://127.0.0.1:1"
+	ports, err := local.FreePorts(1)
+	check(t, err)
+	refusing := "http://" + local.Loopback(ports[0])
 	startProxies(t, refusing, "--proxies", "1").wantExit(exitFailed, "no cluster responds at "+refusing, "make run")
 	startProxies(t, refusing, "--proxies", "2", "--rejecting", "2", "--silent", "1").wantExit(exitUsage, "--rejecting")
+	startProxies(t, refusing, "--clean-up", "").wantExit(exitUsage, "--clean-up needs")
 	self, err := os.Executable()
 	check(t, err)
 	limited := startLogged(t, "/bin/sh", "-c", `ulimit -n 200 && exec "$0" proxies --server "$1"`, self, refusing)
