@@ -147,8 +147,6 @@ func (c *cluster) ecpctlWith(ctx context.Context, input string, args ...string) 
 	return nil
 }
 
-
-
 // metricsInterval is how often the Envoys send their metrics to the nodes.
 const metricsInterval = 5 * time.Second
 
