@@ -105,10 +105,15 @@ func (w *world) restart(p *pod, nodes ...string) {
 	w.connect(p, nodes...)
 }
 
-func (w *world) disconnect(p *pod) {
+// end ends a pod's stream, and returns the node's report.
+func (w *world) end(p *pod) *fsmpb.ProxyReport {
 	w.note(p, podDown)
-	w.report(p.node, disconnected(p.id, p.stream))
+	r := disconnected(p.id, p.stream)
+	r.QueuedAt = w.now.Load()
+	return r
 }
+
+func (w *world) disconnect(p *pod) { w.report(p.node, w.end(p)) }
 
 func (w *world) create(zone string) {
 	p := &pod{id: fmt.Sprint("pod-", len(w.pods)), zone: zone, build: fmt.Sprint("b", w.r.IntN(3))}
@@ -263,15 +268,21 @@ func (w *world) loseAllNodes() {
 	w.reconnectAround(pods, nil, w.shuffledNodes(), lastAlive)
 }
 
-// loseQuorum moves all pods to the one remaining node, which can report them only hours later.
+// loseQuorum moves all pods to the one remaining node, which can report them only hours later. Some
+// pods are down for a while in between.
 func (w *world) loseQuorum() {
 	nodes := w.shuffledNodes()
 	lastAlive := w.time()
 	var queue []func()
+	enqueue := func(r *fsmpb.ProxyReport) { queue = append(queue, func() { w.report(nodes[0], r) }) }
 	for _, p := range w.kill(nodes[1:]...) {
 		w.waitUpTo(time.Second)
-		r := w.open(p, nodes[0])
-		queue = append(queue, func() { w.report(nodes[0], r) })
+		enqueue(w.open(p, nodes[0]))
+	}
+	for _, p := range w.pick(podUp, anyPod)[:3] {
+		enqueue(w.end(p))
+		w.waitUpTo(time.Hour)
+		enqueue(w.open(p, nodes[0]))
 	}
 	for _, node := range nodes[1:] {
 		queue = slices.Insert(queue, w.r.IntN(len(queue)+1), func() { w.drop(node, lastAlive) })
@@ -282,6 +293,30 @@ func (w *world) loseQuorum() {
 		w.waitUpTo(time.Second)
 		send()
 		w.pause()
+	}
+}
+
+// visitPartitionedNode has two pods try a node whose reports arrive hours later. Meanwhile, one of them
+// has an outage, and the other is replaced. The old reports must change neither.
+func (w *world) visitPartitionedNode() {
+	nodes := w.shuffledNodes()
+	pods := w.pick(podUp, anyPod)[:2]
+	var late []*fsmpb.ProxyReport
+	for _, p := range pods {
+		w.disconnect(p)
+		late = append(late, w.open(p, nodes[0]), w.end(p))
+		w.connect(p, nodes[1:]...)
+	}
+	w.wait(time.Hour)
+	w.create(pods[0].zone)
+	w.disconnect(pods[0])
+	w.check(pods[0])
+	w.wait(time.Hour)
+	w.disconnect(pods[1])
+	w.waitUpTo(5 * time.Hour)
+	w.connect(pods[1], nodes[1:]...)
+	for _, r := range late {
+		w.report(nodes[0], r)
 	}
 }
 
@@ -331,9 +366,10 @@ func TestAvailabilityMatchesWhatHappened(t *testing.T) {
 		w.create("other")
 	}
 
-	// At their longest, the three rounds end within 20 days.
+	// At their longest, the three rounds end within a month.
 	episodes := []func(){
 		w.redeploy, w.scaleDown, w.returnAfterAll, w.loseZone, w.loseFleet, w.loseNode, w.loseAllNodes, w.loseQuorum,
+		w.visitPartitionedNode,
 	}
 	for range 3 {
 		for _, i := range w.r.Perm(len(episodes)) {

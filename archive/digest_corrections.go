@@ -15,7 +15,7 @@ import (
 // The digest counts each event from its log time. Three events also say something about the time before:
 //
 //   - A lost node's stream ended with the node's last sign of life.
-//   - A stream that was reported late, for lack of a quorum, opened earlier.
+//   - A stream that was reported late, for lack of a quorum, opened or ended earlier.
 //   - A retired proxy has returned, so it was absent after all.
 //
 // Each corrects the sums for that period, even on a past day. A proxy is connected while it has any
@@ -133,7 +133,7 @@ func (c *corrections) apply(l *statusTimes, ev *digested) {
 	}
 	l.settle(k, ev.at) // so that no stored sum is negative
 	p, history := c.historyBefore(k, ev, p)
-	for _, gap := range uncovered(p, history, ev.data.OtherStreams+ev.data.StreamsLeft) {
+	for _, gap := range uncovered(p, history, ev) {
 		for _, part := range splitByBuild(gap, history, current.build) {
 			by := fleetBuild{k.tenant, current.fleet, part.build}
 			l.add(by, part.period, opened, 1)
@@ -150,8 +150,8 @@ func (ev *digested) buildBefore(after string) string {
 	return after
 }
 
-// historyBefore returns the events of a proxy's other streams in a period that ends with ev. If events
-// were collapsed, it shortens the period to the part after them.
+// historyBefore returns the events of a proxy's streams in a period that ends with ev. It shortens the
+// period to the part after any collapsed events, and to the part in which ev's stream was counted.
 func (c *corrections) historyBefore(k proxyKey, ev *digested, p period) (period, []*digested) {
 	var history []*digested
 	for _, past := range c.history[k] {
@@ -163,19 +163,25 @@ func (c *corrections) historyBefore(k proxyKey, ev *digested, p period) (period,
 		case past.kind == "proxy_collapsed":
 			p.from = past.at
 			history = nil
-		case past.data.Stream != ev.data.Stream:
+		default:
+			if past.data.Stream == ev.data.Stream {
+				p.from = later(p.from, past.happenedAt())
+			}
 			history = append(history, past)
 		}
 	}
 	return p, history
 }
 
-// uncovered returns the parts of a period in which none of a proxy's other streams was open. history has
-// their events in that period, and stillOpen is their number at its end.
-func uncovered(p period, history []*digested, stillOpen int) []period {
+// uncovered returns the parts of a period in which a proxy had no stream other than that of the late
+// event. history has the proxy's events in that period.
+func uncovered(p period, history []*digested, late *digested) []period {
 	var covered []period
 	open := map[streamID]time.Time{}
 	for _, ev := range history {
+		if ev.data.Stream == late.data.Stream {
+			continue
+		}
 		if ev.kind == "proxy_connected" {
 			open[ev.data.Stream] = ev.happenedAt()
 			continue
@@ -184,6 +190,7 @@ func uncovered(p period, history []*digested, stillOpen int) []period {
 		covered = append(covered, period{from: open[ev.data.Stream], to: ev.happenedAt()})
 		delete(open, ev.data.Stream)
 	}
+	stillOpen := late.data.OtherStreams + late.data.StreamsLeft // each kind of event has one of them
 	if stillOpen > len(open) {
 		return nil // a stream was open throughout
 	}

@@ -10,7 +10,7 @@ import (
 // stands still during an outage. From LevelAvailability on, events therefore also say when a stream
 // really opened or ended, and when a proxy stopped being expected. Rollouts do not use those times.
 
-// lateReport is the delay from which a connection's event gets the time of its report. It is above the
+// lateReport is the delay from which a stream's event gets the time of its report. It is above the
 // usual delay of a batch, and the usual difference between two clocks.
 const lateReport = 5 * time.Second
 
@@ -32,6 +32,17 @@ func (t *transition) connectionEvent(p *fsmpb.Proxy, r *fsmpb.ProxyReport) *fsmp
 		ev.OtherStreams = uint32(len(p.Streams))
 	}
 	return ev
+}
+
+// lateEnd returns when a stream ended, or 0 unless its end is reported late.
+func (t *transition) lateEnd(r *fsmpb.ProxyReport) int64 {
+	p, _ := t.Proxy(r.Tenant, r.Id)
+	endedAt := max(r.QueuedAt, p.GetFirstSeen())
+	isLate := r.QueuedAt > 0 && endedAt <= t.stamp-int64(lateReport)
+	if t.level < LevelAvailability || !isLate {
+		return 0
+	}
+	return endedAt
 }
 
 // lossTime returns when a lost node's streams ended, or 0 if no time before the log time is known. The

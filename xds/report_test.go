@@ -215,7 +215,7 @@ func bareStream(r *reporter, id string) *stream {
 	return st
 }
 
-// Without a quorum, proxies reconnect again and again, and most of their reports are collapsed.
+// Without a quorum, proxies reconnect repeatedly, and most of their reports are collapsed.
 func TestCollapsedConnectionsPassOnTheirTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := idleReporter()

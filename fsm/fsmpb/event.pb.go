@@ -1781,7 +1781,7 @@ type ProxyDisconnected struct {
 	Reason string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Streams that the proxy still has.
 	StreamsLeft uint32 `protobuf:"varint,4,opt,name=streams_left,json=streamsLeft,proto3" json:"streams_left,omitempty"`
-	// From LevelAvailability on: the last sign of life of a lost node, with which the stream ended.
+	// From LevelAvailability on: when the stream ended, if its node was lost or has reported the end late.
 	EndedAt       int64 `protobuf:"varint,5,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -53,14 +53,14 @@ func (f Fleet) Retirable() []string {
 	if len(occupied) == 0 {
 		return nil
 	}
-	replaced := f.replaced(departed, arrivals)
 	lost := lostZones(departed, occupied)
+	replaced := f.replaced(departed, arrivals, lost)
 	var ids []string
 	for _, row := range departed {
 		if row.GetRetiredAt() != 0 {
 			continue
 		}
-		if replaced[row] || !lost[zoneOf(row)] && f.scaledDown(row) {
+		if replaced[row] || f.scaledDown(row, lost[zoneOf(row)]) {
 			ids = append(ids, row.GetId())
 		}
 	}
@@ -76,17 +76,22 @@ func (f Fleet) agentOf(row *fsmpb.Proxy) *fsmpb.Agent {
 	return agent
 }
 
-// scaledDown reports whether a disconnected proxy was probably stopped on purpose.
-func (f Fleet) scaledDown(row *fsmpb.Proxy) bool {
+// scaledDown reports whether a disconnected proxy was probably stopped on purpose. In a lost zone, that
+// takes an explicit statement.
+func (f Fleet) scaledDown(row *fsmpb.Proxy, zoneLost bool) bool {
 	left := time.Unix(0, row.GetChangedAt())
 	if f.Now.Sub(left) < reconnectGrace {
 		return false
 	}
-	if agent := f.agentOf(row); agent != nil {
-		return agent.GetDrain() != nil || agent.GetEphemeral() && !f.EnvoyDown(agent)
-	}
-	if row.GetEnrolment() != "" {
-		return true // its agent was removed
+	agent := f.agentOf(row)
+	removed := agent == nil && row.GetEnrolment() != ""
+	switch {
+	case removed || agent.GetDrain() != nil:
+		return true
+	case zoneLost:
+		return false
+	case agent != nil:
+		return agent.GetEphemeral() && !f.EnvoyDown(agent)
 	}
 	// Such a proxy probably still runs, with an outdated configuration.
 	lockedOut := row.GetDismissed() || fsm.ExpiresSoon(row.GetCredential(), left)
@@ -94,31 +99,42 @@ func (f Fleet) scaledDown(row *fsmpb.Proxy) bool {
 }
 
 // replaced lets each arrival of a new proxy replace one departed proxy that never had an agent.
-func (f Fleet) replaced(departed []*fsmpb.Proxy, arrivals []int64) map[*fsmpb.Proxy]bool {
-	var retired, open []*fsmpb.Proxy
+func (f Fleet) replaced(departed []*fsmpb.Proxy, arrivals []int64, lost map[zone]bool) map[*fsmpb.Proxy]bool {
+	var retired, inLostZones, others []*fsmpb.Proxy
 	for _, row := range departed {
 		switch {
 		case row.GetEnrolment() != "" || f.agentOf(row) != nil:
 		case row.GetRetiredAt() != 0:
 			retired = append(retired, row)
+		case lost[zoneOf(row)]:
+			inLostZones = append(inLostZones, row)
 		default:
-			open = append(open, row)
+			others = append(others, row)
 		}
 	}
 	slices.Sort(arrivals)
 	arrivals = unusedArrivals(arrivals, retired)
-
-	// The latest come first, so that an old outage does not use up the arrivals of a redeployment.
-	slices.SortFunc(open, func(a, b *fsmpb.Proxy) int { return cmp.Compare(replaceableFrom(b), replaceableFrom(a)) })
 	replaced := map[*fsmpb.Proxy]bool{}
-	for _, row := range open {
+	arrivals = match(others, arrivals, replaced)
+
+	// A recent arrival may belong to a redeployment in another zone, whose old proxy is still running.
+	settled, _ := slices.BinarySearch(arrivals, f.Now.Add(-replacementOverlap).UnixNano())
+	match(inLostZones, arrivals[:settled], replaced)
+	return replaced
+}
+
+// match marks one departed proxy as replaced for each of the sorted arrivals, and returns the others.
+func match(departed []*fsmpb.Proxy, arrivals []int64, replaced map[*fsmpb.Proxy]bool) []int64 {
+	// The latest come first, so that an old outage does not use up the arrivals of a redeployment.
+	slices.SortFunc(departed, func(a, b *fsmpb.Proxy) int { return cmp.Compare(replaceableFrom(b), replaceableFrom(a)) })
+	for _, row := range departed {
 		last := len(arrivals) - 1
 		if last >= 0 && arrivals[last] >= replaceableFrom(row) {
 			arrivals = arrivals[:last]
 			replaced[row] = true
 		}
 	}
-	return replaced
+	return arrivals
 }
 
 // unusedArrivals removes, from sorted arrivals, one for each retired proxy that an arrival can have

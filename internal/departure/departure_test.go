@@ -203,7 +203,7 @@ func TestEmptyZone(t *testing.T) {
 
 			// The zone stays lost while only some of its proxies are replaced elsewhere.
 			c.connect("a", pods("moved", 6)...)
-			if got := c.after(time.Second); len(got) != 6 {
+			if got := c.after(6 * time.Minute); len(got) != 6 {
 				t.Fatalf("six arrivals replaced %v", got)
 			}
 			c.wantAfter(24 * time.Hour)
@@ -266,4 +266,33 @@ func TestProxiesOfAgents(t *testing.T) {
 	online := &fsmpb.AgentReport{Tenant: "default", Proxy: "envoy-down", Enrolment: "envoy-down", At: c.now.Add(time.Hour).UnixNano()}
 	c.answers = []*fsmpb.Answer{{Answer: &fsmpb.Answer_Agents{Agents: &fsmpb.AgentsAnswer{Agents: []*fsmpb.AgentReport{online}}}}}
 	c.wantAfter(time.Hour, "autoscaled", "drained", "removed")
+}
+
+func TestRedeploymentElsewhereLeavesZoneLost(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, fsm.SupportedLevel)
+	c.connect("a", pods("old", 10)...)
+	c.connect("b", pods("lost", 10)...)
+	c.wantAfter(time.Hour)
+	c.disconnect(pods("lost", 10)...)
+	c.wantAfter(time.Hour)
+	c.connect("a", pods("new", 10)...)
+	c.wantAfter(time.Minute)
+	c.disconnect(pods("old", 10)...)
+	c.wantAfter(time.Second, pods("old", 10)...)
+	c.wantAfter(time.Hour)
+}
+
+func TestArrivalUnderWrongClockReplacesNoLaterProxy(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, fsm.SupportedLevel)
+	c.connect("a", "crashes")
+	right := c.now.Add(time.Hour)
+	c.now = c.now.AddDate(1, 0, 0)
+	c.connect("a", "future")
+	c.now = right
+	c.do(&fsmpb.Command{Op: &fsmpb.Command_RewindTime{RewindTime: &fsmpb.RewindTime{}}})
+	c.wantAfter(24 * time.Hour)
+	c.disconnect("crashes")
+	c.wantAfter(time.Minute)
 }

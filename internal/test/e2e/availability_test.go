@@ -28,6 +28,18 @@ func (c *cluster) downtime() (time.Duration, error) {
 	return total, err
 }
 
+// awaitSignsOfLife waits until every node has stored the time again.
+func (c *cluster) awaitSignsOfLife() {
+	c.t.Helper()
+	since := time.Now()
+	for _, o := range c.options {
+		testkit.Until(c.t, o.ID+" has stored a sign of life", func() bool {
+			info, err := os.Stat(filepath.Join(o.Dir, "data", "last-alive"))
+			return err == nil && info.Size() > 0 && info.ModTime().After(since)
+		})
+	}
+}
+
 func TestAvailabilityAcrossOutageAndRedeployment(t *testing.T) {
 	t.Parallel()
 	const outage = 10 * time.Second
@@ -36,12 +48,7 @@ func TestAvailabilityAcrossOutageAndRedeployment(t *testing.T) {
 	old := c.startEnvoy(bootstrap.Options{Proxy: "old", Fleet: "edge"})
 	c.proven("edge")
 	firstSeen := time.Now()
-	for _, o := range c.options {
-		testkit.Until(t, o.ID+" has stored a sign of life", func() bool {
-			info, err := os.Stat(filepath.Join(o.Dir, "data", "last-alive"))
-			return err == nil && info.Size() > 0
-		})
-	}
+	c.awaitSignsOfLife()
 
 	for _, node := range c.nodes {
 		node.Kill()
@@ -63,6 +70,8 @@ func TestAvailabilityAcrossOutageAndRedeployment(t *testing.T) {
 		}
 		return nil
 	})
+
+	c.awaitSignsOfLife()
 
 	// Proxies that start within 30 seconds do not replace each other.
 	time.Sleep(time.Until(firstSeen.Add(30 * time.Second)))

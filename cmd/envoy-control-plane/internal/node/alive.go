@@ -30,7 +30,7 @@ type aliveFile struct {
 	}
 	dir   string
 	node  string
-	start time.Time // of this process, before it serves any stream
+	start time.Time // the NodeStart of this process's streams
 	every time.Duration
 }
 

@@ -113,7 +113,11 @@ func TestReaperStatesLastContact(t *testing.T) {
 	c := dropRecorder{lone: withStreamOn(t, "fails", "stays-away"), lastAlive: map[string]int64{}}
 	outage := time.Unix(500, 0)
 	contact := time.Unix(1000, 0)
-	r := &reaper{log: slog.New(slog.DiscardHandler), cluster: c, grace: 15 * time.Second, followedAt: outage.UnixNano()}
+	r := &reaper{log: slog.New(slog.DiscardHandler), cluster: c, grace: 15 * time.Second}
+	for i, leader := range []string{"stays-away", "", c.NodeID()} { // only the first is another node
+		c.report.Leader = leader
+		r.noteLeader(outage.Add(time.Duration(i) * time.Second))
+	}
 	since := map[string]time.Time{}
 	c.report.Nodes = []*fsmpb.NodeReport{{Id: "fails", Reachable: true}}
 	r.dropLostNodes(t.Context(), contact, since)

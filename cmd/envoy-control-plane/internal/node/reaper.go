@@ -19,6 +19,7 @@ type reaper struct {
 	cluster interface {
 		State() *fsm.State
 		IsLeader() bool
+		NodeID() string
 		LeaderID() string
 		Report(ctx context.Context) (*fsmpb.ClusterReport, error)
 		Propose(ctx context.Context, c *fsmpb.Command) (*fsmpb.Result, error)
@@ -42,22 +43,34 @@ func (r *reaper) Run(ctx context.Context) error {
 	since := map[string]time.Time{}
 	tick := time.NewTicker(r.every)
 	defer tick.Stop()
+	// A node can follow a leader and replace it between two checks, and must not keep an older time then.
+	follow := time.NewTicker(followInterval)
+	defer follow.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
+		case now := <-follow.C:
+			r.noteLeader(now)
 		case now := <-tick.C:
 			if !r.cluster.IsLeader() {
 				clear(since)
 				r.noteUnreachable(nil, now)
-				if r.cluster.LeaderID() != "" {
-					r.followedAt = now.UnixNano()
-				}
 				continue
 			}
 			r.dropLostNodes(ctx, now, since)
 			r.forget(ctx, now)
 		}
+	}
+}
+
+// followInterval is shorter than the time for which a follower still names a leader that has died.
+const followInterval = 200 * time.Millisecond
+
+// noteLeader updates followedAt.
+func (r *reaper) noteLeader(now time.Time) {
+	if leader := r.cluster.LeaderID(); leader != "" && leader != r.cluster.NodeID() {
+		r.followedAt = now.UnixNano()
 	}
 }
 

@@ -22,7 +22,9 @@ func (l *lone) State() *fsm.State { return l.state }
 
 func (l *lone) IsLeader() bool { return true }
 
-func (l *lone) LeaderID() string { return "alive" }
+func (l *lone) NodeID() string { return "alive" }
+
+func (l *lone) LeaderID() string { return l.report.GetLeader() }
 
 func (l *lone) Report(context.Context) (*fsmpb.ClusterReport, error) {
 	return l.report, l.err

@@ -60,6 +60,9 @@ type server struct {
 	warnings []config.Warning
 	group    *group
 
+	// startedAt identifies this process in the records of its streams.
+	startedAt time.Time
+
 	cluster *cluster.Node
 	xds     *xds.Server
 	agents  *agentserver.Server
@@ -149,7 +152,7 @@ func (s *server) start(ctx context.Context) error {
 	}
 	s.group.start(stageCluster, "cluster", s.cluster.Run)
 	alive := &aliveFile{
-		log: s.log, cluster: s.cluster, dir: s.cfg.DataDir, node: s.cfg.NodeID, start: time.Now(), every: aliveInterval,
+		log: s.log, cluster: s.cluster, dir: s.cfg.DataDir, node: s.cfg.NodeID, start: s.startedAt, every: aliveInterval,
 	}
 	s.group.start(stageXDS, "sign of life", alive.Run)
 	s.group.start(stageXDS, "xds", s.xds.Run)
