@@ -14,3 +14,6 @@ func ApplyThrough(ctx context.Context, conn *pgx.Conn, version int) (int, error)
 	}
 	return apply(ctx, conn, all[:version])
 }
+
+// RestrictFunctionsSQL is the statement that the deployment's files must repeat.
+const RestrictFunctionsSQL = restrictFunctionsSQL

@@ -73,7 +73,8 @@ const table = `CREATE TABLE IF NOT EXISTS schema_migrations (
 // returns how many it applied. Several nodes may call it at once. A database of a newer release is no
 // error, because nodes of the older release still write to it during an upgrade. If nothing is missing,
 // the user of the nodes needs no permission to change the schema. For the owner of the tables, Apply
-// also sets the replica identities that a publication requires.
+// also sets the replica identities that a publication requires, and revokes PUBLIC's permission to
+// call the functions that run as the owner.
 func Apply(ctx context.Context, conn *pgx.Conn) (int, error) {
 	all, err := All()
 	if err != nil {
@@ -82,6 +83,9 @@ func Apply(ctx context.Context, conn *pgx.Conn) (int, error) {
 	applied, err := apply(ctx, conn, all)
 	if err != nil {
 		return applied, err
+	}
+	if err := restrictFunctions(ctx, conn); err != nil {
+		return applied, fmt.Errorf("migrate: restrict the owner's functions: %w", err)
 	}
 	if err := setReplicaIdentities(ctx, conn); err != nil {
 		return applied, fmt.Errorf("migrate: set replica identities: %w", err)

@@ -76,4 +76,35 @@ GRANT UPDATE (expected, synced, rejected, departed, within_ms, streams, slowest,
 -- retention in archive_policy.
 GRANT EXECUTE ON FUNCTION archive_make_partition, archive_drop_partition, archive_trim_default TO :"writer";
 GRANT EXECUTE ON FUNCTION proxy_metrics_make_day, proxy_metrics_drop_days TO :"writer";
+
+-- After the restore of a dump without privileges, every login may call those functions.
+DO $restrict$
+DECLARE
+    f record;
+    writer regrole;
+BEGIN
+    FOR f IN
+        SELECT p.oid::regprocedure AS name, c.oid AS cursor_table
+        FROM pg_proc p JOIN pg_class c ON c.relnamespace = p.pronamespace AND c.relname = 'archive_cursor'
+        WHERE p.proname IN ('archive_make_partition', 'archive_drop_partition', 'archive_trim_default',
+                            'proxy_metrics_make_day', 'proxy_metrics_drop_days')
+          AND pg_has_role(p.proowner, 'USAGE')
+          AND has_function_privilege('public', p.oid, 'EXECUTE')
+          AND NOT has_any_column_privilege('public', c.oid, 'UPDATE')
+        ORDER BY p.oid
+    LOOP
+        -- A member of another writer gets no grant of its own, which would outlast the membership.
+        FOR writer IN
+            WITH writers AS (
+                SELECT oid FROM pg_roles WHERE NOT rolsuper AND has_any_column_privilege(oid, f.cursor_table, 'UPDATE'))
+            SELECT w.oid FROM writers w
+            WHERE NOT EXISTS (SELECT FROM writers g WHERE g.oid <> w.oid AND pg_has_role(w.oid, g.oid, 'USAGE'))
+        LOOP
+            EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', f.name, writer);
+        END LOOP;
+        EXECUTE format('REVOKE ALL ON FUNCTION %s FROM PUBLIC', f.name);
+    END LOOP;
+EXCEPTION WHEN OTHERS THEN
+    RAISE WARNING 'every login can still drop history (%); run envoy-control-plane migrate as the owner', SQLERRM;
+END $restrict$;
 COMMIT;

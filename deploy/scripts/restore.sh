@@ -7,7 +7,8 @@
 #   SET           a directory created by backup.sh, or s3://BUCKET/PREFIX/NAME
 #   --state       restore the cluster's state, atomically on all nodes. Proxies stay
 #                 connected and receive only the differences
-#   --archive     restore the history into DATABASE_URL, which must have no tables
+#   --archive     restore the history into DATABASE_URL, which must have no tables. Privileges
+#                 are not restored: if you use roles.sql, run it again afterwards
 #   --safety DIR  save a snapshot of the current state in DIR first
 #                 (default: the current directory)
 #   --from-cluster ID
@@ -45,7 +46,44 @@ need ecpctl jq sha256sum
 if $archive; then
   need psql pg_restore
   [ -n "${DATABASE_URL:-}" ] || misuse "--archive requires DATABASE_URL"
+  database=$DATABASE_URL
 fi
+
+# restrict_functions limits the functions that run as the owner to the archive's writers. The dump
+# has no privileges, so every login could otherwise drop history with them.
+restrict_functions() {
+  psql "$database" --no-psqlrc --quiet --set ON_ERROR_STOP=1 <<'SQL'
+DO $restrict$
+DECLARE
+    f record;
+    writer regrole;
+BEGIN
+    FOR f IN
+        SELECT p.oid::regprocedure AS name, c.oid AS cursor_table
+        FROM pg_proc p JOIN pg_class c ON c.relnamespace = p.pronamespace AND c.relname = 'archive_cursor'
+        WHERE p.proname IN ('archive_make_partition', 'archive_drop_partition', 'archive_trim_default',
+                            'proxy_metrics_make_day', 'proxy_metrics_drop_days')
+          AND pg_has_role(p.proowner, 'USAGE')
+          AND has_function_privilege('public', p.oid, 'EXECUTE')
+          AND NOT has_any_column_privilege('public', c.oid, 'UPDATE')
+        ORDER BY p.oid
+    LOOP
+        -- A member of another writer gets no grant of its own, which would outlast the membership.
+        FOR writer IN
+            WITH writers AS (
+                SELECT oid FROM pg_roles WHERE NOT rolsuper AND has_any_column_privilege(oid, f.cursor_table, 'UPDATE'))
+            SELECT w.oid FROM writers w
+            WHERE NOT EXISTS (SELECT FROM writers g WHERE g.oid <> w.oid AND pg_has_role(w.oid, g.oid, 'USAGE'))
+        LOOP
+            EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', f.name, writer);
+        END LOOP;
+        EXECUTE format('REVOKE ALL ON FUNCTION %s FROM PUBLIC', f.name);
+    END LOOP;
+EXCEPTION WHEN OTHERS THEN
+    RAISE WARNING 'every login can still drop history (%); run envoy-control-plane migrate as the owner', SQLERRM;
+END $restrict$;
+SQL
+}
 
 if [[ $set == s3://* ]]; then
   need curl
@@ -64,7 +102,7 @@ say "backup set verified: cluster $(field .id <"$set/cluster.json"), index $(fie
 if $archive; then
   [ -r "$set/archive.dump" ] || die "the backup set contains no archive dump"
   # Nodes resume from the cursor in the database, and two partial histories cannot be merged.
-  tables=$(psql "$DATABASE_URL" -qAtc "SELECT count(*) FROM pg_tables WHERE schemaname = 'public'")
+  tables=$(psql "$database" -qAtc "SELECT count(*) FROM pg_tables WHERE schemaname = 'public'")
   [ "$tables" = 0 ] || die "the database has $tables tables; use an empty database, and keep the nodes from writing to it during the restore"
 fi
 if $state; then
@@ -76,7 +114,8 @@ if $dry_run; then
 fi
 
 if $archive; then
-  pg_restore --exit-on-error --no-owner --no-privileges --single-transaction --dbname="$DATABASE_URL" "$set/archive.dump"
+  pg_restore --exit-on-error --no-owner --no-privileges --single-transaction --dbname="$database" "$set/archive.dump"
+  restrict_functions || die "restored the archive, but every login can drop its history; run envoy-control-plane migrate as the owner"
   say "restored the archive"
 fi
 if $state; then
