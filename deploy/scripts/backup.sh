@@ -64,7 +64,7 @@ ecpctl cluster -o json >"$partial/cluster.json"
 index=$(ecpctl backup "$partial/state.snapshot" --verify -o json | field .index)
 if $archive; then
   # After the snapshot, so that the dump has everything that the cluster had archived by then.
-  pg_dump --format=custom --no-owner --no-privileges --file="$partial/archive.dump" "$DATABASE_URL"
+  pg_dump --format=custom --no-owner --no-privileges --file="$partial/archive.dump" "$(libpq_url "$DATABASE_URL")"
 fi
 (cd "$partial" && sha256sum -- * >.sums && mv .sums SHA256SUMS)
 sync -f "$partial"

@@ -93,3 +93,33 @@ s3() {
   printf 'user = "%s:%s"\n' "${AWS_ACCESS_KEY_ID:?is required}" "${AWS_SECRET_ACCESS_KEY:?is required}" |
     curl --config - "${request[@]}" "$endpoint/$path"
 }
+
+# libpq_url URL: prints a connection string without the parameters that only the nodes' driver
+# accepts, and that pg_dump, pg_restore and psql refuse. A dump has all schemas, so it needs no
+# search_path.
+libpq_url() {
+  local driver_only='^(pool_[a-z_]+|default_query_exec_mode|(statement|description)_cache_capacity|search_path)[[:space:]]*='
+  local rest=$1 kept='' parameter
+  if [[ $rest =~ ^postgres(ql)?:// ]]; then
+    local separator='?'
+    local -a parameters=()
+    kept=${rest%%\?*}
+    IFS='&' read -ra parameters <<<"${rest:${#kept}+1}"
+    for parameter in "${parameters[@]}"; do
+      [[ $parameter =~ $driver_only ]] && continue
+      kept+=$separator$parameter
+      separator='&'
+    done
+    printf '%s\n' "$kept"
+    return
+  fi
+  # The other form is a list of KEY=VALUE. A value may have quotes and backslashes.
+  local quoted="'(\\\\.|[^'\\\\])*'" bare='(\\.|[^[:space:]\\])*'
+  local first="^[[:space:]]*([a-z_]+[[:space:]]*=[[:space:]]*($quoted|$bare))"
+  while [[ $rest =~ $first ]]; do
+    parameter=${BASH_REMATCH[1]}
+    rest=${rest:${#BASH_REMATCH[0]}}
+    [[ $parameter =~ $driver_only ]] || kept+=${kept:+ }$parameter
+  done
+  printf '%s\n' "$kept$rest"
+}

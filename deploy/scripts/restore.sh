@@ -46,7 +46,7 @@ need ecpctl jq sha256sum
 if $archive; then
   need psql pg_restore
   [ -n "${DATABASE_URL:-}" ] || misuse "--archive requires DATABASE_URL"
-  database=$DATABASE_URL
+  database=$(libpq_url "$DATABASE_URL")
 fi
 
 # restrict_functions limits the functions that run as the owner to the archive's writers. The dump

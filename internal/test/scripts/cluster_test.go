@@ -83,7 +83,9 @@ func TestBackupAndRestore(t *testing.T) {
 	}
 	dir := t.TempDir()
 	env := append(local.S3Env(), "AWS_ENDPOINT_URL="+s3.Endpoint, "ECP_SERVER="+servers(c))
-	withDatabase := func(target string) []string { return append(env[:len(env):len(env)], "DATABASE_URL="+target) }
+	withDatabase := func(target string) []string {
+		return append(slices.Clone(env), "DATABASE_URL="+withDriverParameters(target))
+	}
 	back := func(more ...string) script {
 		return script{name: "backup.sh", args: append([]string{"--to", dir, "--s3", "s3://backups/prod"}, more...), env: withDatabase(database)}
 	}
@@ -139,6 +141,11 @@ func TestBackupAndRestore(t *testing.T) {
 	if err := conn.QueryRow(t.Context(), "SELECT count(*) FROM fleet_events WHERE fleet = 'kept'").Scan(&events); err != nil || events != 1 {
 		t.Errorf("the restored archive has %d events of the fleet, %v", events, err)
 	}
+	const countPublic = "SELECT count(*) FROM pg_proc WHERE prosecdef AND has_function_privilege('public', oid, 'EXECUTE')"
+	var public int
+	if err := conn.QueryRow(t.Context(), countPublic).Scan(&public); err != nil || public != 0 {
+		t.Errorf("every login may call %d functions that run as the owner, %v", public, err)
+	}
 
 	for range 2 {
 		time.Sleep(time.Second)
@@ -154,6 +161,18 @@ func TestBackupAndRestore(t *testing.T) {
 	if code, out := restore("", left[0], "--state", "--yes").run(t); code != 1 || !strings.Contains(out, "corrupt") {
 		t.Errorf("a damaged set: %d\n%s", code, out)
 	}
+}
+
+// withDriverParameters adds parameters that the nodes accept, and Postgres's own tools do not.
+func withDriverParameters(database string) string {
+	const parameters = "pool_max_conns=3&default_query_exec_mode=exec&search_path=public"
+	switch {
+	case database == "":
+		return ""
+	case strings.Contains(database, "?"):
+		return database + "&" + parameters
+	}
+	return database + "?" + parameters
 }
 
 // drained returns nil if the archive has all events.

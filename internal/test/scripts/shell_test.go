@@ -137,3 +137,23 @@ func TestRollingUpdateInKubernetes(t *testing.T) {
 		})
 	}
 }
+
+func TestLibpqURL(t *testing.T) {
+	const password = `password='a\' pool_max_conns=3'`
+	for given, want := range map[string]string{
+		"postgres://u:p@h/db":                   "postgres://u:p@h/db",
+		"postgres://h/db?pool_max_conns=3":      "postgres://h/db",
+		"postgres://u:a&pool_b=c@h/db?ssl=typo": "postgres://u:a&pool_b=c@h/db?ssl=typo",
+
+		"postgresql://h?pool_min_conns=1&sslmode=require&statement_cache_capacity=0&port=1": "postgresql://h?sslmode=require&port=1",
+
+		"host=h pool_max_conns = 3 search_path='a, b' port=1": "host=h port=1",
+		password + " pool_min_conns=1":                        password,
+		"archive":                                             "archive",
+	} {
+		got, err := exec.CommandContext(t.Context(), "bash", "-euc", `. ./common.sh; libpq_url "$1"`, "test", given).CombinedOutput()
+		if err != nil || strings.TrimSpace(string(got)) != want {
+			t.Errorf("%s: got %q, %v; want %q", given, got, err, want)
+		}
+	}
+}
