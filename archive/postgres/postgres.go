@@ -18,6 +18,9 @@ const addressTimeout = 5 * time.Second
 // settingsTimeout limits a connection's first statement, for which a pooler may have to find a server.
 const settingsTimeout = 30 * time.Second
 
+// defaultHealthCheckPeriod is pgx's default for pool_health_check_period.
+const defaultHealthCheckPeriod = time.Minute
+
 // Connect connects to the first server of a URL that answers and is of the wanted kind (target_session_attrs). program is
 // the name that the server shows for the connection, unless the URL has one.
 func Connect(ctx context.Context, url, program string) (*pgx.Conn, error) {
@@ -41,7 +44,21 @@ func Pool(ctx context.Context, url string) (*pgxpool.Pool, error) {
 		return nil, err
 	}
 	prepare(&cfg.ConnConfig.Config)
+	correctPoolSettings(cfg)
 	return pgxpool.NewWithConfig(ctx, cfg)
+}
+
+// correctPoolSettings replaces the values that pgx parses but cannot run with. Refusing them would
+// stop nodes that have them in a URL for which they make no pool.
+func correctPoolSettings(cfg *pgxpool.Config) {
+	if cfg.HealthCheckPeriod <= 0 { // its ticker would panic
+		cfg.HealthCheckPeriod = defaultHealthCheckPeriod
+	}
+	// pgx makes a channel of this size, and starts as many goroutines.
+	cfg.MinConns = min(max(cfg.MinConns, 0), cfg.MaxConns)
+	cfg.MinIdleConns = min(max(cfg.MinIdleConns, 0), cfg.MaxConns)
+	// A negative jitter can make connections expire before their first use.
+	cfg.MaxConnLifetimeJitter = max(cfg.MaxConnLifetimeJitter, 0)
 }
 
 // prepare configures every connection to the archive.

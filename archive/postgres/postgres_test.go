@@ -54,3 +54,34 @@ func TestConnectAcceptsPoolParameters(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// With these values, pgx panics in the background, exhausts the memory or finds every connection expired.
+func TestPoolSurvivesExtremeParameters(t *testing.T) {
+	t.Parallel()
+	url := local.TestDatabase(t)
+	if !strings.Contains(url, "?") {
+		url += "?"
+	}
+	for _, parameters := range []string{
+		"pool_health_check_period=0s",
+		"pool_health_check_period=-1s",
+		"pool_min_conns=-1&pool_min_idle_conns=-1",
+		"pool_max_conns=2&pool_min_conns=1000",
+		"pool_max_conns=2&pool_min_idle_conns=1000",
+		"pool_max_conn_lifetime=1m&pool_max_conn_lifetime_jitter=-100000h",
+	} {
+		t.Run(parameters, func(t *testing.T) {
+			pool, err := postgres.Pool(t.Context(), url+"&"+parameters)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer pool.Close()
+			if err := pool.Ping(t.Context()); err != nil {
+				t.Error(err)
+			}
+			if cfg := pool.Config(); max(cfg.MinConns, cfg.MinIdleConns) > cfg.MaxConns {
+				t.Errorf("the minimums %d and %d exceed the maximum %d", cfg.MinConns, cfg.MinIdleConns, cfg.MaxConns)
+			}
+		})
+	}
+}
