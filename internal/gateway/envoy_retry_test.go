@@ -89,6 +89,10 @@ spec:
   parentRefs: [{name: edge}]
   rules: [{matches: [{path: {value: /%[1]s}}], backendRefs: [%[3]s]}]`, name, labels, backend)
 	}
+	withHeader := func(name string) string {
+		const filter = "%s], filters: [{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: %s, value: unavailable}]}}"
+		return route("a", ofSite, fmt.Sprintf(filter, address, name))
+	}
 	for name, c := range map[string]struct {
 		routes, retryOn string
 		headers         int
@@ -96,6 +100,8 @@ spec:
 		"one address":     {route("a", ofSite, address), "reset", 0},
 		"failover":        {route("a", ofSite, address) + route("b", ofSite, service), connectionFailures, 1},
 		"a foreign route": {route("a", ofSite, address) + route("b", "", address), "", 1},
+		"gRPC retries":    {withHeader("X-Envoy-Retry-Grpc-On"), "", 1},
+		"another header":  {withHeader("X-Other"), "reset", 0},
 		"no site":         {route("a", "", address), "", 0},
 	} {
 		result, err := new(Translator).Translate(t.Context(), Input{Documents: admit(t, site+c.routes), Environment: testEnvironment{}})

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -23,6 +24,7 @@ func (policies) SiteDefaults() []scenario {
 	return []scenario{
 		{name: "retries", documents: gatewayForSites, then: testSiteRetries, thenOnOldest: true},
 		{name: "forms of retries", documents: gatewayForSites, then: testRetryForms, thenOnOldest: true},
+		{name: "gRPC retries", documents: gatewayForSites, then: testGRPCRetryHeader, thenOnOldest: true},
 		{name: "compressed stream", documents: gatewayForSites, then: testCompressedStream, thenOnOldest: true},
 		{name: "spellings", documents: gatewayForSites, then: testSiteSpellings, thenOnOldest: true},
 		{name: "repeated length", documents: gatewayForSites, then: testRepeatedLength},
@@ -107,6 +109,32 @@ rules: [{matches: [{path: {value: /own}}], backendRefs: [{group: gateway.envoypr
 	defer f.change(t, wire.ChangeSet{DeleteDocuments: []string{"HTTPRoute/default/own", "Backend/default/own"}})
 	f.eventually(t, call{url: url + "own", want: "b"})
 	f.check(t, append(calls, closedOnce("GET", url+"own", "503"))...)
+}
+
+// gRPC calls are POST requests, which a retry policy for GET and HEAD would exclude from all retries.
+func testGRPCRetryHeader(t *testing.T, f *fleet) {
+	const url = "http://x.test/"
+	var attempts atomic.Int64
+	address := f.serve(t, "unavailable", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodPost {
+			return
+		}
+		status := "0"
+		if attempts.Add(1) == 1 {
+			status = "14" // UNAVAILABLE
+		}
+		w.Header().Set("Grpc-Status", status)
+	}))
+	expose := f.siteEditor(t, "x.test")
+	defer expose("--delete")
+	const options = " --no-tls --request-header x-envoy-retry-grpc-on:unavailable"
+	expose(address + options)
+	f.eventually(t, call{url: url, want: "200"})
+	f.check(t, call{method: "POST", url: url, want: "200", gotHeader: headers{"Grpc-Status: 0"}})
+
+	expose(backends["a"].address + options)
+	f.eventually(t, call{url: url, want: "a"})
+	f.check(t, closedOnce("GET", url, "a"), closedOnce("POST", url, "503"))
 }
 
 func TestIngressRetriesReads(t *testing.T) {
