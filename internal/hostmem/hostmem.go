@@ -29,14 +29,16 @@ func Available(root fs.FS) (int64, bool) {
 func Spare(root fs.FS) int64 {
 	spare, _ := Available(root)
 	known := false
-	for _, version := range []struct{ controller, limit, used string }{
-		{"", "memory.high", "anon "},
-		{"memory", "memory.limit_in_bytes", "total_rss "},
+	for _, source := range []struct{ controller, limitFile, limitPrefix, usedPrefix string }{
+		{"", "memory.high", "", "anon "},
+		{"memory", "memory.limit_in_bytes", "", "total_rss "},
+		// This limit includes those of the ancestors, whose directories a container cannot see.
+		{"memory", "memory.stat", "hierarchical_memory_limit ", "total_rss "},
 	} {
-		for _, dir := range cgroups(root, version.controller) {
-			used, ok := number(root, dir+"/memory.stat", version.used)
+		for _, dir := range cgroups(root, source.controller) {
+			used, ok := number(root, dir+"/memory.stat", source.usedPrefix)
 			known = known || ok
-			if limit, limited := number(root, path.Join(dir, version.limit), ""); limited {
+			if limit, limited := number(root, path.Join(dir, source.limitFile), source.limitPrefix); limited {
 				spare = min(spare, limit-used)
 			}
 		}

@@ -34,6 +34,14 @@ func TestSpare(t *testing.T) {
 			files{"memory/memory.limit_in_bytes": "500", "memory/memory.stat": "rss 1\ntotal_rss 100"},
 			400,
 		},
+		{
+			"version 1 container in a limited parent", "4:memory:/pod/a\n0::/\n",
+			files{
+				"memory/memory.limit_in_bytes": "9223372036854771712",
+				"memory/memory.stat":           "hierarchical_memory_limit 500\ntotal_rss 100",
+			},
+			400,
+		},
 	} {
 		if got := Spare(machine(c.membership, c.files)); got != c.want {
 			t.Errorf("%s: got %d, want %d", c.name, got, c.want)
