@@ -59,7 +59,7 @@ func (n *Node) watchDuplicates(ctx context.Context) error {
 		before := n.duplicates.Swap(&found)
 		for id, hosts := range found {
 			if before == nil || (*before)[id] != hosts {
-				n.log.Error("several hosts are using the same node id: stop all but one, or give them different ids", "node", id, "hosts", hosts)
+				n.log.Error("several hosts are using the same node id: stop all but one, or give them different ids", "node_id", id, "hosts", hosts)
 			}
 		}
 	}

@@ -289,15 +289,3 @@ func serveHTTP(server *http.Server, ln net.Listener) func(context.Context) error
 		}
 	}
 }
-
-// newLogger writes to w in the configured format and level.
-func newLogger(c *config.Config, w io.Writer) *slog.Logger {
-	var level slog.Level
-	_ = level.UnmarshalText([]byte(c.LogLevel)) // checked with the rest of the configuration
-	options := &slog.HandlerOptions{Level: level}
-	var handler slog.Handler = slog.NewJSONHandler(w, options)
-	if c.LogFormat == "text" {
-		handler = slog.NewTextHandler(w, options)
-	}
-	return slog.New(handler).With("node", c.NodeID)
-}
