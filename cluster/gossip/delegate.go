@@ -81,8 +81,9 @@ func (d *delegate) LocalState(bool) []byte { return nil }
 // MergeRemoteState implements memberlist.Delegate.
 func (d *delegate) MergeRemoteState([]byte, bool) {}
 
-// notDecrypted finds memberlist's lines about messages without the right key.
-var notDecrypted = regexp.MustCompile(`\[ERR\].*(no installed keys|[Dd]ecrypt|encryption is (not )?configured)`)
+// notDecrypted finds memberlist's lines about messages without the right key. memberlist logs a
+// refused join only at the level debug, although the joining node usually has the wrong settings.
+var notDecrypted = regexp.MustCompile(`(\[ERR\]|failed to join).*(no installed keys|[Dd]ecrypt|encryption is (not )?configured)`)
 
 // warnEvery is the time between two warnings about such messages.
 const warnEvery = 10 * time.Second

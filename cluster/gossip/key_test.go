@@ -171,3 +171,21 @@ func TestReplayedGossip(t *testing.T) {
 		testkit.Until(t, "three members", func() bool { return len(n.Members()) == 3 })
 	}
 }
+
+// The node that tries to join has the wrong settings, so its own log must name the key too.
+func TestRefusedNodeNamesTheKey(t *testing.T) {
+	for name, c := range map[string]struct{ cluster, node [][]byte }{
+		"no key":        {cluster: [][]byte{oldKey}},
+		"another key":   {cluster: [][]byte{oldKey}, node: [][]byte{newKey}},
+		"plain cluster": {node: [][]byte{oldKey}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ports := free(t, 2)
+			var said lines
+			startWith(t, "a/1", ports[0], Config{Keys: c.cluster})
+			join := []string{fmt.Sprintf("127.0.0.1:%d", ports[0])}
+			startWith(t, "b/1", ports[1], Config{Join: join, Keys: c.node, Log: said.logger()})
+			testkit.Until(t, "a warning", func() bool { return said.has("WARN", "--gossip-key-file", join[0]) })
+		})
+	}
+}
