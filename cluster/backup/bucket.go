@@ -36,16 +36,25 @@ type bucket struct {
 	bucket string
 	// prefix is empty or ends with a slash.
 	prefix string
+	// chain provides the client's credentials. It is nil if they were given to newBucket.
+	chain *credentialChain
 }
 
 // parseBucket reads s3://bucket/prefix with its parameters. Credentials and missing
 // parameters come from the same places as for the tools of AWS.
 func parseBucket(u *url.URL) (*bucket, error) {
-	return newBucket(u, credentials.NewChainCredentials([]credentials.Provider{
-		&credentials.EnvAWS{},
-		&credentials.FileAWSCredentials{},
-		&credentials.IAM{Client: &http.Client{Timeout: askLimit}},
-	}))
+	return bucketWithRole(u, &credentials.IAM{Client: &http.Client{Timeout: askLimit}})
+}
+
+// bucketWithRole is parseBucket with the given provider for the role of the machine or pod.
+func bucketWithRole(u *url.URL, role credentials.Provider) (*bucket, error) {
+	chain := newCredentialChain(role)
+	b, err := newBucket(u, credentials.New(chain))
+	if err != nil {
+		return nil, err
+	}
+	b.chain = chain
+	return b, nil
 }
 
 func newBucket(u *url.URL, creds *credentials.Credentials) (*bucket, error) {
@@ -170,13 +179,13 @@ func (b *bucket) Sweep(ctx context.Context, prefix string, before time.Time) err
 	return errors.Join(errs...)
 }
 
-// failed adds the server's error code, and a hint if there are no credentials.
+// failed adds the server's error code, and the providers' errors if there are no credentials.
 func (b *bucket) failed(what string, err error) error {
 	if code := minio.ToErrorResponse(err).Code; code != "" {
 		what += ": " + code
 	}
 	if c, e := b.client.GetCreds(); e == nil && c.AccessKeyID == "" {
-		what += ", no credentials were found"
+		what += ", no credentials were found" + b.chain.whyEmpty()
 	}
 	return fmt.Errorf("%s: %w", what, err)
 }

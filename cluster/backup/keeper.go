@@ -79,6 +79,9 @@ type Keeper struct {
 func New(cfg Config, deps Deps) *Keeper {
 	k := &Keeper{cfg: cfg, log: deps.Log, cluster: deps.Cluster, signer: deps.Signer, retry: retryFirst, lineage: &lineage{}}
 	k.metrics = newMetrics(deps.Registry, k)
+	if b, ok := cfg.Target.(*bucket); ok && b.chain != nil {
+		b.chain.setLogger(deps.Log)
+	}
 	return k
 }
 
