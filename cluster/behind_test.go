@@ -2,9 +2,12 @@ package cluster
 
 import (
 	"fmt"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
 // neverBehind watches the sites for longer than a node needs to find that it is behind.
@@ -82,4 +85,30 @@ func TestNodeWithoutBetterPeersIsNotBehind(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A follower on a slow link still gets heartbeats, so nothing but its lag shows the fault.
+func TestNodeThatIsBehindIsNotHealthy(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		w, sites := shapedSites(t, 3, nil)
+		lead, slow := sites[0].node, sites[2].node
+		w.limit(2, slowRate)
+		for i := range 5 {
+			applied(t, lead, putRandom(fmt.Sprint("service-", i), 400<<10))
+		}
+		testkit.Until(t, "the node is behind", slow.Behind)
+		if h := slow.Health(); !h.Ready || len(h.Reasons) == 0 {
+			t.Errorf("while it is behind: %+v", h)
+		}
+		report, _ := slow.Diagnose(t.Context()) // the leader's probe may time out on that link
+		if r := report.Nodes[2]; r.Healthy || !r.Voter || !strings.Contains(r.Reason, "receives no changes") {
+			t.Errorf("while it is behind: %v", r)
+		}
+
+		w.limit(2, 0)
+		testkit.Until(t, "the node is healthy again", func() bool {
+			report, _ := lead.Diagnose(t.Context())
+			return report.Nodes[2].Healthy && report.Nodes[2].Voter
+		})
+	})
 }
