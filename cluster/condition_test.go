@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -58,6 +59,28 @@ func TestDiagnoseRemembersOutagesAfterALeaderChange(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		if report, nodes := next.node.Diagnose(t.Context()); report.Leader != next.node.NodeID() || nodes[id].Restarting {
 			t.Errorf("under the leader %s: %+v", report.Leader, nodes[id])
+		}
+	})
+}
+
+// The follower on the slow link keeps the leader in office, but nothing commits without the other one.
+func TestDiagnoseNoticesAnOutageWhileNothingCommits(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		w, sites := shapedSites(t, 3, nil)
+		lead, dead := sites[0].node, sites[1]
+		term := lead.Term()
+		w.limit(2, slowRate)
+		for i := range 10 {
+			applied(t, lead, putRandom(fmt.Sprint("service-", i), 400<<10))
+		}
+		dead.kill()
+		commit := lead.rt.Load().raft.CommitIndex()
+		time.Sleep(restartGrace + 10*time.Second)
+		if lead.Term() != term || !lead.IsLeader() || lead.rt.Load().raft.CommitIndex() != commit {
+			t.Fatal("the leader was meant to stay, and to commit nothing")
+		}
+		if _, nodes := lead.Diagnose(t.Context()); nodes[dead.cfg.NodeID].Restarting {
+			t.Error("the dead node is still excused")
 		}
 	})
 }

@@ -28,6 +28,8 @@ type membership struct {
 	resigned atomic.Bool
 	// blockedHandOver is the last attempt of handOverIfBlocked. Only run uses it.
 	blockedHandOver time.Time
+	// rounds holds the latest round that run has not taken. Only watchServers sends.
+	rounds chan probeRound
 
 	// Results of the leader's most recent probes:
 
@@ -49,9 +51,21 @@ const (
 	maxServers = 64
 )
 
-func newMembership(n *Node) *membership { return &membership{n: n, changing: newChanMutex()} }
+func newMembership(n *Node) *membership {
+	return &membership{n: n, changing: newChanMutex(), rounds: make(chan probeRound, 1)}
+}
 
-func (m *membership) run(ctx context.Context) error {
+// probeRound is the result of the leader's probe of all servers.
+type probeRound struct {
+	term    uint64
+	servers []raft.Server
+	infos   map[string]*clusterpb.NodeInfo
+	due     step
+}
+
+// watchServers probes the servers while this node leads. It never waits for a commit or for
+// m.changing, because the leader must notice a dead node even when nothing commits without it.
+func (m *membership) watchServers(ctx context.Context) error {
 	seen := &livenessTracker{replaceAfter: m.n.cfg.ReplaceAfter, forgetAfter: m.n.cfg.ForgetAfter}
 	tick := time.NewTicker(m.n.cfg.Membership)
 	defer tick.Stop()
@@ -62,18 +76,64 @@ func (m *membership) run(ctx context.Context) error {
 		case <-tick.C:
 		}
 		rt := m.n.rt.Load()
-		if rt == nil {
+		term, _ := m.n.leadership.get()
+		if rt == nil || term == 0 {
+			m.seen.Store(nil)
 			continue
 		}
-		m.closeOldConnections(rt)
-		if term, _ := m.n.leadership.get(); term != 0 {
-			m.reconcile(ctx, rt, seen, term)
-			m.n.persistCommitIndex(rt)
-		} else {
-			m.full.Store(false)
-			m.seen.Store(nil)
+		round := m.probeServers(ctx, rt, seen, term)
+		select {
+		case <-m.rounds: // run was busy, and must not act on an outdated round
+		default:
+		}
+		m.rounds <- round
+	}
+}
+
+// probeServers probes the servers, publishes their status and plans the next change.
+func (m *membership) probeServers(ctx context.Context, rt *runtime, seen *livenessTracker, term uint64) probeRound {
+	commit := rt.raft.CommitIndex()
+	servers := rt.servers()
+	infos := m.n.probeAll(ctx, rt, servers)
+	m.n.condition.observe(servers, infos)
+	statuses := seen.observe(term, time.Now(), serverStatuses(m.n.ident.ServerID(), servers, infos, commit))
+	seen.excuseTransfers(rt.streams, infos)
+	m.markScaledDown(statuses, seen)
+	m.seen.Store(&statuses)
+	due := plan(statuses)
+	m.next.Store(&due)
+	return probeRound{term: term, servers: servers, infos: infos, due: due}
+}
+
+// run does the work that can wait for a commit.
+func (m *membership) run(ctx context.Context) error {
+	tick := time.NewTicker(m.n.cfg.Membership)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case round := <-m.rounds:
+			m.reconcile(ctx, round)
+		case <-tick.C:
+			m.maintain(ctx)
 		}
 	}
+}
+
+// maintain does the periodic work that needs no probe.
+func (m *membership) maintain(ctx context.Context) {
+	rt := m.n.rt.Load()
+	if rt == nil {
+		return
+	}
+	m.closeOldConnections(rt)
+	if term, _ := m.n.leadership.get(); term == 0 {
+		m.full.Store(false)
+		return
+	}
+	m.recordIfIdle(ctx, rt)
+	m.n.persistCommitIndex(rt)
 }
 
 // closeOldConnections closes the connections to removed servers. A node without a leader keeps
@@ -88,21 +148,18 @@ func (m *membership) closeOldConnections(rt *runtime) {
 	}
 }
 
-// reconcile probes the servers and applies the next planned change, if any.
-func (m *membership) reconcile(ctx context.Context, rt *runtime, seen *livenessTracker, term uint64) {
-	m.recordIfIdle(ctx, rt)
-	commit := rt.raft.CommitIndex()
-	servers := rt.servers()
-	infos := m.n.probeAll(ctx, rt, servers)
-	m.n.condition.observe(servers, infos)
-	m.n.watchDiskSpace(ctx, rt, servers, infos)
-	m.handOverIfBlocked(ctx, servers, infos)
-	statuses := seen.observe(term, time.Now(), serverStatuses(m.n.ident.ServerID(), servers, infos, commit))
-	seen.excuseTransfers(rt.streams, infos)
-	m.markScaledDown(statuses, seen)
-	m.seen.Store(&statuses)
-	due := plan(statuses)
-	m.next.Store(&due)
+// reconcile acts on a round of probes: it transfers the leadership if another node should lead, and
+// applies the planned change, if any.
+func (m *membership) reconcile(ctx context.Context, round probeRound) {
+	rt := m.n.rt.Load()
+	term, _ := m.n.leadership.get()
+	if rt == nil || term != round.term {
+		return
+	}
+	servers := round.servers
+	due := round.due
+	m.n.watchDiskSpace(ctx, rt, servers, round.infos)
+	m.handOverIfBlocked(ctx, servers, round.infos)
 	if due.change == nothing {
 		return
 	}
