@@ -65,6 +65,19 @@ func TestApplyRestrictsOwnerFunctionsToWriters(t *testing.T) {
 	wantCallable(t, conn, prefix+"table", 4)
 }
 
+// An owner that is no superuser repairs its own schema, and leaves the administrator's alone.
+func TestApplyRestrictsOnlyItsOwnFunctions(t *testing.T) {
+	conn, prefix := restoredArchive(t, "owner")
+	mustExec(t, conn, "CREATE SCHEMA ecp AUTHORIZATION "+prefix+"owner")
+	mustExec(t, conn, "SET ROLE "+prefix+"owner; SET search_path = ecp")
+	mustApply(t, conn)
+	mustExec(t, conn, "GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA ecp TO PUBLIC")
+	wantCallable(t, conn, "public", 10)
+	mustApply(t, conn)
+	wantCallable(t, conn, "public", 5)
+	wantCallable(t, conn, prefix+"owner", 10)
+}
+
 func TestApplySucceedsWhereItCannotRestrictFunctions(t *testing.T) {
 	for name, setup := range map[string]string{
 		"not the owner":        "GRANT SELECT ON schema_migrations TO WRITER; SET ROLE WRITER",
