@@ -37,7 +37,7 @@ type fleetDay struct {
 type spent struct{ connected, disconnected time.Duration }
 
 // add counts a period as connected or disconnected, day by day. A sign of -1 subtracts it.
-func (l *statusTimes) add(by fleetBuild, p period, connected bool, sign time.Duration) {
+func (l *statusTimes) add(by fleetBuild, p period, connected bool, sign int) {
 	for from := p.from; from.Before(p.to); {
 		row := fleetDay{fleetBuild: by, day: dayOf(from)}
 		to := earlier(p.to, row.day.AddDate(0, 0, 1))
@@ -45,9 +45,9 @@ func (l *statusTimes) add(by fleetBuild, p period, connected bool, sign time.Dur
 			l.spent[row] = &spent{}
 		}
 		if connected {
-			l.spent[row].connected += sign * to.Sub(from)
+			l.spent[row].connected += time.Duration(sign) * to.Sub(from)
 		} else {
-			l.spent[row].disconnected += sign * to.Sub(from)
+			l.spent[row].disconnected += time.Duration(sign) * to.Sub(from)
 		}
 		from = to
 	}

@@ -20,7 +20,7 @@ const (
 	// phaseQueued waits for an overdue rollout to finish (queue.go).
 	phaseQueued phase = "queued"
 	// phaseAwaitingSecret starts automatically when the fleet has its secrets (waiting.go).
-	phaseAwaitingSecret phase = "awaiting a secret"
+	phaseAwaitingSecret phase = "awaiting a secret" //nolint:gosec // the name of a phase
 	// phasePausedBeforeStart starts only with an operator's command, even if its secrets arrive.
 	phasePausedBeforeStart phase = "paused before its start"
 
