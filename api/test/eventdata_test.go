@@ -69,11 +69,17 @@ func sameFields(t *testing.T, path string, m protoreflect.MessageDescriptor, sch
 	}
 }
 
+// timeFields are integers in protobuf, and RFC 3339 strings in JSON.
+var timeFields = []string{
+	"at", "since", "node_start", "not_before", "not_after", "committed_at", "expires_at", "previous_time",
+	"opened_at", "ended_at", "retired_at",
+}
+
 func jsonType(f protoreflect.FieldDescriptor) string {
 	switch {
 	case f.Message() != nil:
 		return "object"
-	case f.Enum() != nil, slices.Contains([]string{"at", "since", "node_start", "not_before", "not_after", "committed_at", "expires_at", "previous_time"}, string(f.Name())):
+	case f.Enum() != nil, slices.Contains(timeFields, string(f.Name())):
 		return "string"
 	}
 	switch f.Kind() {
