@@ -13,6 +13,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httptrace"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -172,6 +174,26 @@ func TestOpenConnectionsAfterChanges(t *testing.T) {
 	}
 }
 
+// profileWithoutPreconnects returns a directory for Chromium's data. Chromium repeats a request only once
+// after a 421, and might otherwise use a spare connection that it has opened before the change.
+func profileWithoutPreconnects(t *testing.T) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "chromium") //nolint:usetesting // TempDir fails if a child process still writes
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	profile := filepath.Join(dir, "Default")
+	if err := os.Mkdir(profile, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	const neverPredict = `{"net": {"network_prediction_options": 2}}`
+	if err := os.WriteFile(filepath.Join(profile, "Preferences"), []byte(neverPredict), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
 // openChromium starts a browser that trusts only the wildcard certificate, and reaches only the fleet.
 func (f *visitedFleet) openChromium() *browser {
 	chromium, err := local.FindDebian(f.t.Context(), "chromium", "chromium")
@@ -181,6 +203,7 @@ func (f *visitedFleet) openChromium() *browser {
 	pin := sha256.Sum256(f.leaf.RawSubjectPublicKeyInfo)
 	ctx, cancel := chromedp.NewContext(context.Background(), chromedp.WithAllocatorOptions(
 		chromedp.ExecPath(chromium), chromedp.NoSandbox, chromedp.StartTimeout(testkit.Patience),
+		chromedp.UserDataDir(profileWithoutPreconnects(f.t)),
 		chromedp.Flag("ignore-certificate-errors-spki-list", base64.StdEncoding.EncodeToString(pin[:])),
 		chromedp.Flag("host-resolver-rules", "MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"),
 	))
