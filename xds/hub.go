@@ -269,6 +269,18 @@ func (h *hub) streams(tenant, fleet string) []*stream {
 	return out
 }
 
+// fleetsOf returns the fleets of a tenant that have streams.
+func (h *hub) fleetsOf(tenant string) (out []fleetKey) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for key := range h.fleets {
+		if key.tenant == tenant {
+			out = append(out, key)
+		}
+	}
+	return out
+}
+
 // streamsOf returns the streams of the given proxies of a tenant, or of any tenant if it is empty.
 // Its cost does not depend on the number of other streams.
 func (h *hub) streamsOf(tenant string, ids []string) (out []*stream) {

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/syncsummary"
 	"github.com/org/envoy-control-plane/xds/session"
 )
 
@@ -34,16 +34,21 @@ func (g goal) counts(st *stream) bool {
 	return !st.standby.Load() && (g.ignores == nil || !g.ignores(st))
 }
 
-// progress says how far the proxies are. The worst stream of a proxy counts.
+// progress says how far the streams of a fleet are.
 type progress struct {
-	proxies map[string]*fsmpb.ProxySync
+	streams []syncsummary.Sync
 	pending []*stream
 	// responding counts the pending streams that lack only a response to recently sent live data.
 	responding int
 }
 
-func (p progress) count(state fsmpb.ProxySync_State) (n uint32) {
-	for _, x := range p.proxies {
+// hasRejection reports whether any proxy rejects the revision.
+func (p progress) hasRejection() bool {
+	return slices.ContainsFunc(p.streams, func(s syncsummary.Sync) bool { return s.State == fsmpb.ProxySync_REJECTED })
+}
+
+func countInState(proxies map[string]*fsmpb.ProxySync, state fsmpb.ProxySync_State) (n uint32) {
+	for _, x := range proxies {
 		if x.State == state {
 			n++
 		}
@@ -58,7 +63,7 @@ func byProxy(all iter.Seq[*fsmpb.ProxySync]) []*fsmpb.ProxySync {
 // progress returns how far the proxies with a stream here are.
 func (s *Server) progress(g goal) progress {
 	streams, now := s.hub.streams(g.fleet.tenant, g.fleet.fleet), time.Now()
-	out := progress{proxies: make(map[string]*fsmpb.ProxySync, len(streams))}
+	out := progress{streams: make([]syncsummary.Sync, 0, len(streams))}
 	for _, st := range streams {
 		p, responding := st.towards(g, now)
 		if p == nil {
@@ -70,7 +75,7 @@ func (s *Server) progress(g goal) progress {
 		if p.State == fsmpb.ProxySync_PENDING {
 			out.pending = append(out.pending, st)
 		}
-		out.proxies[p.Proxy] = fsm.WorseSync(out.proxies[p.Proxy], p)
+		out.streams = append(out.streams, syncsummary.SyncOf(p))
 	}
 	return out
 }
@@ -114,7 +119,7 @@ func (s *Server) awaitChange(ctx context.Context, g goal) (p progress, slept boo
 	w := &waiter{goal: g, wake: make(chan struct{}, 1)}
 	defer s.hub.addWaiter(w)()
 	p = s.progress(g)
-	if len(p.pending) == 0 || p.count(fsmpb.ProxySync_REJECTED) > 0 || ctx.Err() != nil {
+	if len(p.pending) == 0 || p.hasRejection() || ctx.Err() != nil {
 		return p, false
 	}
 	w.sleep(ctx, p.pending)
@@ -242,14 +247,26 @@ func (s *Server) answerFleet(ctx context.Context, q *fsmpb.FleetQuery) *fsmpb.Fl
 		// Only rejections count now, or a slow proxy could never keep up with constant changes. A wait
 		// that was cut short does not rule them out.
 		if len(p.pending) == 0 {
-			if next := awaitResponses(); next.count(fsmpb.ProxySync_REJECTED) > 0 || ctx.Err() != nil {
+			if next := awaitResponses(); next.hasRejection() || ctx.Err() != nil {
 				p = next
 			}
 		}
 	}
-	// The caller merges the answers of all nodes, so their order does not matter.
-	all := make([]*fsmpb.ProxySync, 0, len(p.proxies))
-	return &fsmpb.FleetAnswer{Proxies: slices.AppendSeq(all, maps.Values(p.proxies))}
+	return syncsummary.Report(p.streams, q.GetSummarize())
+}
+
+// answerTenant returns how far the proxies of each fleet are with their assigned revisions. Nobody
+// waits for this answer to converge, so it ignores endpoints and secrets that are in flight.
+func (s *Server) answerTenant(q *fsmpb.TenantQuery) *fsmpb.TenantAnswer {
+	a := &fsmpb.TenantAnswer{Fleets: map[string]*fsmpb.FleetAnswer{}}
+	for _, key := range s.hub.fleetsOf(q.GetTenant()) {
+		streams := s.progress(goal{fleet: key}).streams
+		for i := range streams {
+			streams[i].Detail = nil
+		}
+		a.Fleets[key.fleet] = syncsummary.Report(streams, q.GetSummarize())
+	}
+	return a
 }
 
 // answerProgress waits until the answer to a FleetQuery may be another one, except for responses to
@@ -275,13 +292,13 @@ func (s *Server) answerRollout(ctx context.Context, q *fsmpb.RolloutQuery) *fsmp
 		v := st.view.Load()
 		return v == nil || v.Revision != q.GetRevision() || st.justStarted.Load() || slices.Contains(q.GetWithout(), st.id.Proxy)
 	}
-	p := s.await(ctx, g)
+	proxies := syncsummary.ByProxy(s.await(ctx, g).streams)
 	a := &fsmpb.RolloutAnswer{
-		Proxies: uint32(len(p.proxies)), Synced: p.count(fsmpb.ProxySync_SYNCED),
-		Pending: p.count(fsmpb.ProxySync_PENDING), Rejected: p.count(fsmpb.ProxySync_REJECTED),
+		Proxies: uint32(len(proxies)), Synced: countInState(proxies, fsmpb.ProxySync_SYNCED),
+		Pending: countInState(proxies, fsmpb.ProxySync_PENDING), Rejected: countInState(proxies, fsmpb.ProxySync_REJECTED),
 	}
-	maps.DeleteFunc(p.proxies, func(_ string, p *fsmpb.ProxySync) bool { return p.State == fsmpb.ProxySync_SYNCED })
-	a.Others = byProxy(maps.Values(p.proxies))
+	maps.DeleteFunc(proxies, func(_ string, p *fsmpb.ProxySync) bool { return p.State == fsmpb.ProxySync_SYNCED })
+	a.Others = byProxy(maps.Values(proxies))
 	a.Others = a.Others[:min(len(a.Others), maxOthers)]
 	a.Canaries = s.canaries(q, g.baseline)
 	if st := s.reporter.state.Load(); st != nil {

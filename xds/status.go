@@ -13,6 +13,7 @@ import (
 // Answer answers a query about the streams of this node.
 func (s *Server) Answer(ctx context.Context, q *fsmpb.Query) (*fsmpb.Answer, error) {
 	index := max(q.GetFleet().GetMinIndex(), q.GetProgress().GetMinIndex(), q.GetRollout().GetMinIndex())
+	index = max(index, q.GetTenant().GetMinIndex())
 	if s.handover.active.Load() && index > s.seen.get() {
 		return nil, fsm.Refusal(fsm.CodeUnavailable, "this node is behind the cluster")
 	}
@@ -24,6 +25,8 @@ func (s *Server) Answer(ctx context.Context, q *fsmpb.Query) (*fsmpb.Answer, err
 		return &fsmpb.Answer{Answer: &fsmpb.Answer_Streams{Streams: s.answerStreams(q.Streams)}}, nil
 	case *fsmpb.Query_Fleet:
 		return &fsmpb.Answer{Answer: &fsmpb.Answer_Fleet{Fleet: s.answerFleet(ctx, q.Fleet)}}, nil
+	case *fsmpb.Query_Tenant:
+		return &fsmpb.Answer{Answer: &fsmpb.Answer_Tenant{Tenant: s.answerTenant(q.Tenant)}}, nil
 	case *fsmpb.Query_Progress:
 		return &fsmpb.Answer{Answer: &fsmpb.Answer_Progress{Progress: s.answerProgress(ctx, q.Progress)}}, nil
 	case *fsmpb.Query_Config:

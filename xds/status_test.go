@@ -497,3 +497,31 @@ func TestStreamsAreFoundByProxy(t *testing.T) {
 		t.Errorf("%d proxies without streams are still indexed", len(h.byProxy))
 	}
 }
+
+// A tenant's report covers all its fleets, and lists only the proxies that are not synced.
+func TestTenantQuery(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		f := newFixture(t)
+		one := f.replace(cluster(t, "a", 1))
+		silent := joined(f.server, nil, "silent", session.StreamInfo{Number: 99})
+		defer f.server.hub.leave(silent.fleet, silent)
+		c := f.connect(adsDelta)
+		c.subscribe(fsm.TypeCluster)
+		c.accept("cluster a")
+		f.wantSync("p1", one, "SYNCED", one)
+		ask := func(tenant string) map[string]*fsmpb.FleetAnswer {
+			q := &fsmpb.TenantQuery{Tenant: tenant, MinIndex: f.current().Index(), Summarize: true}
+			return f.ask(&fsmpb.Query{Query: &fsmpb.Query_Tenant{Tenant: q}}).GetTenant().GetFleets()
+		}
+		got := ask("default")["web"]
+		if len(got.GetProxies()) != 1 || got.GetProxies()[0].GetProxy() != "silent" {
+			t.Errorf("the listed proxies are %v", got.GetProxies())
+		}
+		if got.GetOmitted().GetCount() != 1 || got.GetOmitted().GetRevision() != one {
+			t.Errorf("the omitted proxies are %v", got.GetOmitted())
+		}
+		if other := ask("other"); len(other) > 0 {
+			t.Errorf("another tenant has %v", other)
+		}
+	})
+}

@@ -73,7 +73,7 @@ func (x ProxySync_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ProxySync_State.Descriptor instead.
 func (ProxySync_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{13, 0}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{16, 0}
 }
 
 type ResourceConfig_Status int32
@@ -137,7 +137,7 @@ func (x ResourceConfig_Status) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ResourceConfig_Status.Descriptor instead.
 func (ResourceConfig_Status) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{24, 0}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{27, 0}
 }
 
 type BackupReport_State int32
@@ -189,7 +189,7 @@ func (x BackupReport_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use BackupReport_State.Descriptor instead.
 func (BackupReport_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{35, 0}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{38, 0}
 }
 
 type Query struct {
@@ -209,6 +209,7 @@ type Query struct {
 	//	*Query_Standby
 	//	*Query_Keys
 	//	*Query_Probe
+	//	*Query_Tenant
 	Query         isQuery_Query `protobuf_oneof:"query"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -368,6 +369,15 @@ func (x *Query) GetProbe() []byte {
 	return nil
 }
 
+func (x *Query) GetTenant() *TenantQuery {
+	if x != nil {
+		if x, ok := x.Query.(*Query_Tenant); ok {
+			return x.Tenant
+		}
+	}
+	return nil
+}
+
 type isQuery_Query interface {
 	isQuery_Query()
 }
@@ -425,6 +435,10 @@ type Query_Probe struct {
 	Probe []byte `protobuf:"bytes,13,opt,name=probe,proto3,oneof"`
 }
 
+type Query_Tenant struct {
+	Tenant *TenantQuery `protobuf:"bytes,14,opt,name=tenant,proto3,oneof"`
+}
+
 func (*Query_Streams) isQuery_Query() {}
 
 func (*Query_Fleet) isQuery_Query() {}
@@ -451,6 +465,8 @@ func (*Query_Keys) isQuery_Query() {}
 
 func (*Query_Probe) isQuery_Query() {}
 
+func (*Query_Tenant) isQuery_Query() {}
+
 type Answer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Filled in by the asking node.
@@ -469,6 +485,7 @@ type Answer struct {
 	//	*Answer_Agents
 	//	*Answer_Keys
 	//	*Answer_Probe
+	//	*Answer_Tenant
 	Answer        isAnswer_Answer `protobuf_oneof:"answer"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -626,6 +643,15 @@ func (x *Answer) GetProbe() []byte {
 	return nil
 }
 
+func (x *Answer) GetTenant() *TenantAnswer {
+	if x != nil {
+		if x, ok := x.Answer.(*Answer_Tenant); ok {
+			return x.Tenant
+		}
+	}
+	return nil
+}
+
 type isAnswer_Answer interface {
 	isAnswer_Answer()
 }
@@ -679,6 +705,10 @@ type Answer_Probe struct {
 	Probe []byte `protobuf:"bytes,13,opt,name=probe,proto3,oneof"`
 }
 
+type Answer_Tenant struct {
+	Tenant *TenantAnswer `protobuf:"bytes,14,opt,name=tenant,proto3,oneof"`
+}
+
 func (*Answer_Streams) isAnswer_Answer() {}
 
 func (*Answer_Fleet) isAnswer_Answer() {}
@@ -702,6 +732,8 @@ func (*Answer_Agents) isAnswer_Answer() {}
 func (*Answer_Keys) isAnswer_Answer() {}
 
 func (*Answer_Probe) isAnswer_Answer() {}
+
+func (*Answer_Tenant) isAnswer_Answer() {}
 
 // KeysQuery asks which keys a node has loaded.
 type KeysQuery struct {
@@ -1459,8 +1491,10 @@ type FleetQuery struct {
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Fleet  string                 `protobuf:"bytes,2,opt,name=fleet,proto3" json:"fleet,omitempty"`
 	// 0: the current one.
-	Revision      uint64 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
-	MinIndex      uint64 `protobuf:"varint,4,opt,name=min_index,json=minIndex,proto3" json:"min_index,omitempty"`
+	Revision uint64 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
+	MinIndex uint64 `protobuf:"varint,4,opt,name=min_index,json=minIndex,proto3" json:"min_index,omitempty"`
+	// The node may omit synced proxies (internal/syncsummary). An older node lists them all.
+	Summarize     bool `protobuf:"varint,5,opt,name=summarize,proto3" json:"summarize,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1523,9 +1557,18 @@ func (x *FleetQuery) GetMinIndex() uint64 {
 	return 0
 }
 
+func (x *FleetQuery) GetSummarize() bool {
+	if x != nil {
+		return x.Summarize
+	}
+	return false
+}
+
 type FleetAnswer struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Proxies       []*ProxySync           `protobuf:"bytes,1,rep,name=proxies,proto3" json:"proxies,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Proxies []*ProxySync           `protobuf:"bytes,1,rep,name=proxies,proto3" json:"proxies,omitempty"`
+	// Absent if all proxies are listed.
+	Omitted       *OmittedProxies `protobuf:"bytes,2,opt,name=omitted,proto3" json:"omitted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1567,6 +1610,183 @@ func (x *FleetAnswer) GetProxies() []*ProxySync {
 	return nil
 }
 
+func (x *FleetAnswer) GetOmitted() *OmittedProxies {
+	if x != nil {
+		return x.Omitted
+	}
+	return nil
+}
+
+// OmittedProxies stands for the proxies that a FleetAnswer does not list, all of which are synced.
+type OmittedProxies struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Revision uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
+	Count    uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	// The sum of the xxHash64 values of their IDs.
+	Checksum      uint64 `protobuf:"fixed64,3,opt,name=checksum,proto3" json:"checksum,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OmittedProxies) Reset() {
+	*x = OmittedProxies{}
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OmittedProxies) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OmittedProxies) ProtoMessage() {}
+
+func (x *OmittedProxies) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OmittedProxies.ProtoReflect.Descriptor instead.
+func (*OmittedProxies) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *OmittedProxies) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *OmittedProxies) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *OmittedProxies) GetChecksum() uint64 {
+	if x != nil {
+		return x.Checksum
+	}
+	return 0
+}
+
+// TenantQuery asks how far a node's streams of all fleets of a tenant are with the revisions that
+// are assigned to them. The node answers once it has applied min_index.
+type TenantQuery struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Tenant   string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	MinIndex uint64                 `protobuf:"varint,2,opt,name=min_index,json=minIndex,proto3" json:"min_index,omitempty"`
+	// As in FleetQuery.
+	Summarize     bool `protobuf:"varint,3,opt,name=summarize,proto3" json:"summarize,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantQuery) Reset() {
+	*x = TenantQuery{}
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantQuery) ProtoMessage() {}
+
+func (x *TenantQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantQuery.ProtoReflect.Descriptor instead.
+func (*TenantQuery) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *TenantQuery) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *TenantQuery) GetMinIndex() uint64 {
+	if x != nil {
+		return x.MinIndex
+	}
+	return 0
+}
+
+func (x *TenantQuery) GetSummarize() bool {
+	if x != nil {
+		return x.Summarize
+	}
+	return false
+}
+
+type TenantAnswer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By the fleet's name. The proxies have only their ID, state and revision.
+	Fleets        map[string]*FleetAnswer `protobuf:"bytes,1,rep,name=fleets,proto3" json:"fleets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantAnswer) Reset() {
+	*x = TenantAnswer{}
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantAnswer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantAnswer) ProtoMessage() {}
+
+func (x *TenantAnswer) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantAnswer.ProtoReflect.Descriptor instead.
+func (*TenantAnswer) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *TenantAnswer) GetFleets() map[string]*FleetAnswer {
+	if x != nil {
+		return x.Fleets
+	}
+	return nil
+}
+
 // ProxySync is one proxy's worst stream on the answering node.
 type ProxySync struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1590,7 +1810,7 @@ type ProxySync struct {
 
 func (x *ProxySync) Reset() {
 	*x = ProxySync{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[13]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1602,7 +1822,7 @@ func (x *ProxySync) String() string {
 func (*ProxySync) ProtoMessage() {}
 
 func (x *ProxySync) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[13]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1615,7 +1835,7 @@ func (x *ProxySync) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxySync.ProtoReflect.Descriptor instead.
 func (*ProxySync) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{13}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ProxySync) GetProxy() string {
@@ -1695,7 +1915,7 @@ type ProgressQuery struct {
 
 func (x *ProgressQuery) Reset() {
 	*x = ProgressQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[14]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1707,7 +1927,7 @@ func (x *ProgressQuery) String() string {
 func (*ProgressQuery) ProtoMessage() {}
 
 func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[14]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1720,7 +1940,7 @@ func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
 func (*ProgressQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{14}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ProgressQuery) GetTenant() string {
@@ -1768,7 +1988,7 @@ type ProgressAnswer struct {
 
 func (x *ProgressAnswer) Reset() {
 	*x = ProgressAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[15]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1780,7 +2000,7 @@ func (x *ProgressAnswer) String() string {
 func (*ProgressAnswer) ProtoMessage() {}
 
 func (x *ProgressAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[15]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1793,7 +2013,7 @@ func (x *ProgressAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressAnswer.ProtoReflect.Descriptor instead.
 func (*ProgressAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{15}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ProgressAnswer) GetWaited() bool {
@@ -1822,7 +2042,7 @@ type RolloutQuery struct {
 
 func (x *RolloutQuery) Reset() {
 	*x = RolloutQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[16]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1834,7 +2054,7 @@ func (x *RolloutQuery) String() string {
 func (*RolloutQuery) ProtoMessage() {}
 
 func (x *RolloutQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[16]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1847,7 +2067,7 @@ func (x *RolloutQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutQuery.ProtoReflect.Descriptor instead.
 func (*RolloutQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{16}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RolloutQuery) GetTenant() string {
@@ -1920,7 +2140,7 @@ type RolloutAnswer struct {
 
 func (x *RolloutAnswer) Reset() {
 	*x = RolloutAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[17]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1932,7 +2152,7 @@ func (x *RolloutAnswer) String() string {
 func (*RolloutAnswer) ProtoMessage() {}
 
 func (x *RolloutAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[17]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1945,7 +2165,7 @@ func (x *RolloutAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutAnswer.ProtoReflect.Descriptor instead.
 func (*RolloutAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{17}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RolloutAnswer) GetProxies() uint32 {
@@ -2015,7 +2235,7 @@ type Served struct {
 
 func (x *Served) Reset() {
 	*x = Served{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[18]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2027,7 +2247,7 @@ func (x *Served) String() string {
 func (*Served) ProtoMessage() {}
 
 func (x *Served) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[18]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2040,7 +2260,7 @@ func (x *Served) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Served.ProtoReflect.Descriptor instead.
 func (*Served) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{18}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Served) GetNow() *Traffic {
@@ -2073,7 +2293,7 @@ type Traffic struct {
 
 func (x *Traffic) Reset() {
 	*x = Traffic{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[19]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2085,7 +2305,7 @@ func (x *Traffic) String() string {
 func (*Traffic) ProtoMessage() {}
 
 func (x *Traffic) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[19]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2098,7 +2318,7 @@ func (x *Traffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Traffic.ProtoReflect.Descriptor instead.
 func (*Traffic) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{19}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Traffic) GetRequests() float64 {
@@ -2143,7 +2363,7 @@ type ConfigQuery struct {
 
 func (x *ConfigQuery) Reset() {
 	*x = ConfigQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[20]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2155,7 +2375,7 @@ func (x *ConfigQuery) String() string {
 func (*ConfigQuery) ProtoMessage() {}
 
 func (x *ConfigQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[20]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2168,7 +2388,7 @@ func (x *ConfigQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigQuery.ProtoReflect.Descriptor instead.
 func (*ConfigQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{20}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ConfigQuery) GetTenant() string {
@@ -2203,7 +2423,7 @@ type ConfigAnswer struct {
 
 func (x *ConfigAnswer) Reset() {
 	*x = ConfigAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[21]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2215,7 +2435,7 @@ func (x *ConfigAnswer) String() string {
 func (*ConfigAnswer) ProtoMessage() {}
 
 func (x *ConfigAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[21]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2228,7 +2448,7 @@ func (x *ConfigAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigAnswer.ProtoReflect.Descriptor instead.
 func (*ConfigAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{21}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ConfigAnswer) GetStreams() []*StreamConfig {
@@ -2255,7 +2475,7 @@ type StreamConfig struct {
 
 func (x *StreamConfig) Reset() {
 	*x = StreamConfig{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2267,7 +2487,7 @@ func (x *StreamConfig) String() string {
 func (*StreamConfig) ProtoMessage() {}
 
 func (x *StreamConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2280,7 +2500,7 @@ func (x *StreamConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamConfig.ProtoReflect.Descriptor instead.
 func (*StreamConfig) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{22}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *StreamConfig) GetStream() *StreamReport {
@@ -2314,7 +2534,7 @@ type TypeConfig struct {
 
 func (x *TypeConfig) Reset() {
 	*x = TypeConfig{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2326,7 +2546,7 @@ func (x *TypeConfig) String() string {
 func (*TypeConfig) ProtoMessage() {}
 
 func (x *TypeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2339,7 +2559,7 @@ func (x *TypeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TypeConfig.ProtoReflect.Descriptor instead.
 func (*TypeConfig) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{23}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *TypeConfig) GetTypeUrl() string {
@@ -2411,7 +2631,7 @@ type ResourceConfig struct {
 
 func (x *ResourceConfig) Reset() {
 	*x = ResourceConfig{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2423,7 +2643,7 @@ func (x *ResourceConfig) String() string {
 func (*ResourceConfig) ProtoMessage() {}
 
 func (x *ResourceConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2436,7 +2656,7 @@ func (x *ResourceConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResourceConfig.ProtoReflect.Descriptor instead.
 func (*ResourceConfig) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{24}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ResourceConfig) GetName() string {
@@ -2494,7 +2714,7 @@ type RetryQuery struct {
 
 func (x *RetryQuery) Reset() {
 	*x = RetryQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2506,7 +2726,7 @@ func (x *RetryQuery) String() string {
 func (*RetryQuery) ProtoMessage() {}
 
 func (x *RetryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2519,7 +2739,7 @@ func (x *RetryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryQuery.ProtoReflect.Descriptor instead.
 func (*RetryQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{25}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RetryQuery) GetTenant() string {
@@ -2553,7 +2773,7 @@ type RetryAnswer struct {
 
 func (x *RetryAnswer) Reset() {
 	*x = RetryAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2565,7 +2785,7 @@ func (x *RetryAnswer) String() string {
 func (*RetryAnswer) ProtoMessage() {}
 
 func (x *RetryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2578,7 +2798,7 @@ func (x *RetryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryAnswer.ProtoReflect.Descriptor instead.
 func (*RetryAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{26}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RetryAnswer) GetRetried() uint32 {
@@ -2601,7 +2821,7 @@ type AskedQuery struct {
 
 func (x *AskedQuery) Reset() {
 	*x = AskedQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2613,7 +2833,7 @@ func (x *AskedQuery) String() string {
 func (*AskedQuery) ProtoMessage() {}
 
 func (x *AskedQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2626,7 +2846,7 @@ func (x *AskedQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskedQuery.ProtoReflect.Descriptor instead.
 func (*AskedQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{27}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AskedQuery) GetTenant() string {
@@ -2664,7 +2884,7 @@ type AskedAnswer struct {
 
 func (x *AskedAnswer) Reset() {
 	*x = AskedAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2676,7 +2896,7 @@ func (x *AskedAnswer) String() string {
 func (*AskedAnswer) ProtoMessage() {}
 
 func (x *AskedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2689,7 +2909,7 @@ func (x *AskedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskedAnswer.ProtoReflect.Descriptor instead.
 func (*AskedAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{28}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AskedAnswer) GetAsked() []uint32 {
@@ -2723,7 +2943,7 @@ type StrandedQuery struct {
 
 func (x *StrandedQuery) Reset() {
 	*x = StrandedQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2735,7 +2955,7 @@ func (x *StrandedQuery) String() string {
 func (*StrandedQuery) ProtoMessage() {}
 
 func (x *StrandedQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2748,7 +2968,7 @@ func (x *StrandedQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrandedQuery.ProtoReflect.Descriptor instead.
 func (*StrandedQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{29}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *StrandedQuery) GetAddresses() []string {
@@ -2769,7 +2989,7 @@ type StrandedAnswer struct {
 
 func (x *StrandedAnswer) Reset() {
 	*x = StrandedAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2781,7 +3001,7 @@ func (x *StrandedAnswer) String() string {
 func (*StrandedAnswer) ProtoMessage() {}
 
 func (x *StrandedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2794,7 +3014,7 @@ func (x *StrandedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrandedAnswer.ProtoReflect.Descriptor instead.
 func (*StrandedAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{30}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *StrandedAnswer) GetProxies() uint32 {
@@ -2823,7 +3043,7 @@ type SourceQuery struct {
 
 func (x *SourceQuery) Reset() {
 	*x = SourceQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2835,7 +3055,7 @@ func (x *SourceQuery) String() string {
 func (*SourceQuery) ProtoMessage() {}
 
 func (x *SourceQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2848,7 +3068,7 @@ func (x *SourceQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceQuery.ProtoReflect.Descriptor instead.
 func (*SourceQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{31}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SourceQuery) GetTenant() string {
@@ -2881,7 +3101,7 @@ type SourceAnswer struct {
 
 func (x *SourceAnswer) Reset() {
 	*x = SourceAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2893,7 +3113,7 @@ func (x *SourceAnswer) String() string {
 func (*SourceAnswer) ProtoMessage() {}
 
 func (x *SourceAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2906,7 +3126,7 @@ func (x *SourceAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceAnswer.ProtoReflect.Descriptor instead.
 func (*SourceAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{32}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SourceAnswer) GetLeads() bool {
@@ -2967,7 +3187,7 @@ type ClusterReport struct {
 
 func (x *ClusterReport) Reset() {
 	*x = ClusterReport{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2979,7 +3199,7 @@ func (x *ClusterReport) String() string {
 func (*ClusterReport) ProtoMessage() {}
 
 func (x *ClusterReport) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2992,7 +3212,7 @@ func (x *ClusterReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterReport.ProtoReflect.Descriptor instead.
 func (*ClusterReport) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{33}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ClusterReport) GetClusterId() string {
@@ -3077,7 +3297,7 @@ type ArchiveReport struct {
 
 func (x *ArchiveReport) Reset() {
 	*x = ArchiveReport{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3309,7 @@ func (x *ArchiveReport) String() string {
 func (*ArchiveReport) ProtoMessage() {}
 
 func (x *ArchiveReport) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3322,7 @@ func (x *ArchiveReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveReport.ProtoReflect.Descriptor instead.
 func (*ArchiveReport) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ArchiveReport) GetReason() string {
@@ -3160,7 +3380,7 @@ type BackupReport struct {
 
 func (x *BackupReport) Reset() {
 	*x = BackupReport{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3172,7 +3392,7 @@ func (x *BackupReport) String() string {
 func (*BackupReport) ProtoMessage() {}
 
 func (x *BackupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3185,7 +3405,7 @@ func (x *BackupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupReport.ProtoReflect.Descriptor instead.
 func (*BackupReport) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *BackupReport) GetState() BackupReport_State {
@@ -3278,7 +3498,7 @@ type NodeReport struct {
 
 func (x *NodeReport) Reset() {
 	*x = NodeReport{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3290,7 +3510,7 @@ func (x *NodeReport) String() string {
 func (*NodeReport) ProtoMessage() {}
 
 func (x *NodeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3303,7 +3523,7 @@ func (x *NodeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeReport.ProtoReflect.Descriptor instead.
 func (*NodeReport) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *NodeReport) GetId() string {
@@ -3437,7 +3657,7 @@ var File_fsm_fsmpb_report_proto protoreflect.FileDescriptor
 const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\n" +
 	"\x16fsm/fsmpb/report.proto\x12\n" +
-	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x17fsm/fsmpb/command.proto\x1a\x15fsm/fsmpb/state.proto\"\x92\x05\n" +
+	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x17fsm/fsmpb/command.proto\x1a\x15fsm/fsmpb/state.proto\"\xc5\x05\n" +
 	"\x05Query\x124\n" +
 	"\astreams\x18\x01 \x01(\v2\x18.ecp.fsm.v1.StreamsQueryH\x00R\astreams\x12.\n" +
 	"\x05fleet\x18\x02 \x01(\v2\x16.ecp.fsm.v1.FleetQueryH\x00R\x05fleet\x121\n" +
@@ -3452,8 +3672,9 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	" \x01(\v2\x17.ecp.fsm.v1.AgentsQueryH\x00R\x06agents\x124\n" +
 	"\astandby\x18\v \x01(\v2\x18.ecp.fsm.v1.StandbyQueryH\x00R\astandby\x12+\n" +
 	"\x04keys\x18\f \x01(\v2\x15.ecp.fsm.v1.KeysQueryH\x00R\x04keys\x12\x16\n" +
-	"\x05probe\x18\r \x01(\fH\x00R\x05probeB\a\n" +
-	"\x05query\"\xfd\x04\n" +
+	"\x05probe\x18\r \x01(\fH\x00R\x05probe\x121\n" +
+	"\x06tenant\x18\x0e \x01(\v2\x17.ecp.fsm.v1.TenantQueryH\x00R\x06tenantB\a\n" +
+	"\x05query\"\xb1\x05\n" +
 	"\x06Answer\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x125\n" +
 	"\astreams\x18\x02 \x01(\v2\x19.ecp.fsm.v1.StreamsAnswerH\x00R\astreams\x12/\n" +
@@ -3468,7 +3689,8 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	" \x01(\v2\x1a.ecp.fsm.v1.ProgressAnswerH\x00R\bprogress\x122\n" +
 	"\x06agents\x18\v \x01(\v2\x18.ecp.fsm.v1.AgentsAnswerH\x00R\x06agents\x12,\n" +
 	"\x04keys\x18\f \x01(\v2\x16.ecp.fsm.v1.KeysAnswerH\x00R\x04keys\x12\x16\n" +
-	"\x05probe\x18\r \x01(\fH\x00R\x05probeB\b\n" +
+	"\x05probe\x18\r \x01(\fH\x00R\x05probe\x122\n" +
+	"\x06tenant\x18\x0e \x01(\v2\x18.ecp.fsm.v1.TenantAnswerH\x00R\x06tenantB\b\n" +
 	"\x06answer\"\x1d\n" +
 	"\tKeysQuery\x12\x10\n" +
 	"\x03all\x18\x01 \x01(\bR\x03all\"\xcf\x02\n" +
@@ -3539,15 +3761,30 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	" \x01(\tR\x0frejectedVersion\x12'\n" +
 	"\x0frejected_detail\x18\v \x01(\tR\x0erejectedDetail\x12\x1f\n" +
 	"\vrejected_at\x18\f \x01(\x03R\n" +
-	"rejectedAt\"s\n" +
+	"rejectedAt\"\x91\x01\n" +
 	"\n" +
 	"FleetQuery\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05fleet\x18\x02 \x01(\tR\x05fleet\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x1b\n" +
-	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\">\n" +
+	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\x12\x1c\n" +
+	"\tsummarize\x18\x05 \x01(\bR\tsummarize\"t\n" +
 	"\vFleetAnswer\x12/\n" +
-	"\aproxies\x18\x01 \x03(\v2\x15.ecp.fsm.v1.ProxySyncR\aproxies\"\x86\x03\n" +
+	"\aproxies\x18\x01 \x03(\v2\x15.ecp.fsm.v1.ProxySyncR\aproxies\x124\n" +
+	"\aomitted\x18\x02 \x01(\v2\x1a.ecp.fsm.v1.OmittedProxiesR\aomitted\"^\n" +
+	"\x0eOmittedProxies\x12\x1a\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\x12\x1a\n" +
+	"\bchecksum\x18\x03 \x01(\x06R\bchecksum\"`\n" +
+	"\vTenantQuery\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1b\n" +
+	"\tmin_index\x18\x02 \x01(\x04R\bminIndex\x12\x1c\n" +
+	"\tsummarize\x18\x03 \x01(\bR\tsummarize\"\xa0\x01\n" +
+	"\fTenantAnswer\x12<\n" +
+	"\x06fleets\x18\x01 \x03(\v2$.ecp.fsm.v1.TenantAnswer.FleetsEntryR\x06fleets\x1aR\n" +
+	"\vFleetsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.ecp.fsm.v1.FleetAnswerR\x05value:\x028\x01\"\x86\x03\n" +
 	"\tProxySync\x12\x14\n" +
 	"\x05proxy\x18\x01 \x01(\tR\x05proxy\x121\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x1b.ecp.fsm.v1.ProxySync.StateR\x05state\x12\x1a\n" +
@@ -3740,7 +3977,7 @@ func file_fsm_fsmpb_report_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_fsmpb_report_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_fsm_fsmpb_report_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_fsm_fsmpb_report_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_fsm_fsmpb_report_proto_goTypes = []any{
 	(ProxySync_State)(0),       // 0: ecp.fsm.v1.ProxySync.State
 	(ResourceConfig_Status)(0), // 1: ecp.fsm.v1.ResourceConfig.Status
@@ -3758,101 +3995,110 @@ var file_fsm_fsmpb_report_proto_goTypes = []any{
 	(*TypeReport)(nil),         // 13: ecp.fsm.v1.TypeReport
 	(*FleetQuery)(nil),         // 14: ecp.fsm.v1.FleetQuery
 	(*FleetAnswer)(nil),        // 15: ecp.fsm.v1.FleetAnswer
-	(*ProxySync)(nil),          // 16: ecp.fsm.v1.ProxySync
-	(*ProgressQuery)(nil),      // 17: ecp.fsm.v1.ProgressQuery
-	(*ProgressAnswer)(nil),     // 18: ecp.fsm.v1.ProgressAnswer
-	(*RolloutQuery)(nil),       // 19: ecp.fsm.v1.RolloutQuery
-	(*RolloutAnswer)(nil),      // 20: ecp.fsm.v1.RolloutAnswer
-	(*Served)(nil),             // 21: ecp.fsm.v1.Served
-	(*Traffic)(nil),            // 22: ecp.fsm.v1.Traffic
-	(*ConfigQuery)(nil),        // 23: ecp.fsm.v1.ConfigQuery
-	(*ConfigAnswer)(nil),       // 24: ecp.fsm.v1.ConfigAnswer
-	(*StreamConfig)(nil),       // 25: ecp.fsm.v1.StreamConfig
-	(*TypeConfig)(nil),         // 26: ecp.fsm.v1.TypeConfig
-	(*ResourceConfig)(nil),     // 27: ecp.fsm.v1.ResourceConfig
-	(*RetryQuery)(nil),         // 28: ecp.fsm.v1.RetryQuery
-	(*RetryAnswer)(nil),        // 29: ecp.fsm.v1.RetryAnswer
-	(*AskedQuery)(nil),         // 30: ecp.fsm.v1.AskedQuery
-	(*AskedAnswer)(nil),        // 31: ecp.fsm.v1.AskedAnswer
-	(*StrandedQuery)(nil),      // 32: ecp.fsm.v1.StrandedQuery
-	(*StrandedAnswer)(nil),     // 33: ecp.fsm.v1.StrandedAnswer
-	(*SourceQuery)(nil),        // 34: ecp.fsm.v1.SourceQuery
-	(*SourceAnswer)(nil),       // 35: ecp.fsm.v1.SourceAnswer
-	(*ClusterReport)(nil),      // 36: ecp.fsm.v1.ClusterReport
-	(*ArchiveReport)(nil),      // 37: ecp.fsm.v1.ArchiveReport
-	(*BackupReport)(nil),       // 38: ecp.fsm.v1.BackupReport
-	(*NodeReport)(nil),         // 39: ecp.fsm.v1.NodeReport
-	nil,                        // 40: ecp.fsm.v1.KeysAnswer.ProxyIssuersEntry
-	nil,                        // 41: ecp.fsm.v1.SourceAnswer.HeardEntry
-	nil,                        // 42: ecp.fsm.v1.SourceAnswer.FailuresEntry
-	(*AgentsQuery)(nil),        // 43: ecp.fsm.v1.AgentsQuery
-	(*StandbyQuery)(nil),       // 44: ecp.fsm.v1.StandbyQuery
-	(*AgentsAnswer)(nil),       // 45: ecp.fsm.v1.AgentsAnswer
-	(*ResourceKey)(nil),        // 46: ecp.fsm.v1.ResourceKey
-	(*ProxyKey)(nil),           // 47: ecp.fsm.v1.ProxyKey
-	(*SourceSpec)(nil),         // 48: ecp.fsm.v1.SourceSpec
-	(*FoundEndpoints)(nil),     // 49: ecp.fsm.v1.FoundEndpoints
+	(*OmittedProxies)(nil),     // 16: ecp.fsm.v1.OmittedProxies
+	(*TenantQuery)(nil),        // 17: ecp.fsm.v1.TenantQuery
+	(*TenantAnswer)(nil),       // 18: ecp.fsm.v1.TenantAnswer
+	(*ProxySync)(nil),          // 19: ecp.fsm.v1.ProxySync
+	(*ProgressQuery)(nil),      // 20: ecp.fsm.v1.ProgressQuery
+	(*ProgressAnswer)(nil),     // 21: ecp.fsm.v1.ProgressAnswer
+	(*RolloutQuery)(nil),       // 22: ecp.fsm.v1.RolloutQuery
+	(*RolloutAnswer)(nil),      // 23: ecp.fsm.v1.RolloutAnswer
+	(*Served)(nil),             // 24: ecp.fsm.v1.Served
+	(*Traffic)(nil),            // 25: ecp.fsm.v1.Traffic
+	(*ConfigQuery)(nil),        // 26: ecp.fsm.v1.ConfigQuery
+	(*ConfigAnswer)(nil),       // 27: ecp.fsm.v1.ConfigAnswer
+	(*StreamConfig)(nil),       // 28: ecp.fsm.v1.StreamConfig
+	(*TypeConfig)(nil),         // 29: ecp.fsm.v1.TypeConfig
+	(*ResourceConfig)(nil),     // 30: ecp.fsm.v1.ResourceConfig
+	(*RetryQuery)(nil),         // 31: ecp.fsm.v1.RetryQuery
+	(*RetryAnswer)(nil),        // 32: ecp.fsm.v1.RetryAnswer
+	(*AskedQuery)(nil),         // 33: ecp.fsm.v1.AskedQuery
+	(*AskedAnswer)(nil),        // 34: ecp.fsm.v1.AskedAnswer
+	(*StrandedQuery)(nil),      // 35: ecp.fsm.v1.StrandedQuery
+	(*StrandedAnswer)(nil),     // 36: ecp.fsm.v1.StrandedAnswer
+	(*SourceQuery)(nil),        // 37: ecp.fsm.v1.SourceQuery
+	(*SourceAnswer)(nil),       // 38: ecp.fsm.v1.SourceAnswer
+	(*ClusterReport)(nil),      // 39: ecp.fsm.v1.ClusterReport
+	(*ArchiveReport)(nil),      // 40: ecp.fsm.v1.ArchiveReport
+	(*BackupReport)(nil),       // 41: ecp.fsm.v1.BackupReport
+	(*NodeReport)(nil),         // 42: ecp.fsm.v1.NodeReport
+	nil,                        // 43: ecp.fsm.v1.KeysAnswer.ProxyIssuersEntry
+	nil,                        // 44: ecp.fsm.v1.TenantAnswer.FleetsEntry
+	nil,                        // 45: ecp.fsm.v1.SourceAnswer.HeardEntry
+	nil,                        // 46: ecp.fsm.v1.SourceAnswer.FailuresEntry
+	(*AgentsQuery)(nil),        // 47: ecp.fsm.v1.AgentsQuery
+	(*StandbyQuery)(nil),       // 48: ecp.fsm.v1.StandbyQuery
+	(*AgentsAnswer)(nil),       // 49: ecp.fsm.v1.AgentsAnswer
+	(*ResourceKey)(nil),        // 50: ecp.fsm.v1.ResourceKey
+	(*ProxyKey)(nil),           // 51: ecp.fsm.v1.ProxyKey
+	(*SourceSpec)(nil),         // 52: ecp.fsm.v1.SourceSpec
+	(*FoundEndpoints)(nil),     // 53: ecp.fsm.v1.FoundEndpoints
 }
 var file_fsm_fsmpb_report_proto_depIdxs = []int32{
 	9,  // 0: ecp.fsm.v1.Query.streams:type_name -> ecp.fsm.v1.StreamsQuery
 	14, // 1: ecp.fsm.v1.Query.fleet:type_name -> ecp.fsm.v1.FleetQuery
-	23, // 2: ecp.fsm.v1.Query.config:type_name -> ecp.fsm.v1.ConfigQuery
-	28, // 3: ecp.fsm.v1.Query.retry:type_name -> ecp.fsm.v1.RetryQuery
-	19, // 4: ecp.fsm.v1.Query.rollout:type_name -> ecp.fsm.v1.RolloutQuery
-	30, // 5: ecp.fsm.v1.Query.asked:type_name -> ecp.fsm.v1.AskedQuery
-	32, // 6: ecp.fsm.v1.Query.stranded:type_name -> ecp.fsm.v1.StrandedQuery
-	34, // 7: ecp.fsm.v1.Query.source:type_name -> ecp.fsm.v1.SourceQuery
-	17, // 8: ecp.fsm.v1.Query.progress:type_name -> ecp.fsm.v1.ProgressQuery
-	43, // 9: ecp.fsm.v1.Query.agents:type_name -> ecp.fsm.v1.AgentsQuery
-	44, // 10: ecp.fsm.v1.Query.standby:type_name -> ecp.fsm.v1.StandbyQuery
+	26, // 2: ecp.fsm.v1.Query.config:type_name -> ecp.fsm.v1.ConfigQuery
+	31, // 3: ecp.fsm.v1.Query.retry:type_name -> ecp.fsm.v1.RetryQuery
+	22, // 4: ecp.fsm.v1.Query.rollout:type_name -> ecp.fsm.v1.RolloutQuery
+	33, // 5: ecp.fsm.v1.Query.asked:type_name -> ecp.fsm.v1.AskedQuery
+	35, // 6: ecp.fsm.v1.Query.stranded:type_name -> ecp.fsm.v1.StrandedQuery
+	37, // 7: ecp.fsm.v1.Query.source:type_name -> ecp.fsm.v1.SourceQuery
+	20, // 8: ecp.fsm.v1.Query.progress:type_name -> ecp.fsm.v1.ProgressQuery
+	47, // 9: ecp.fsm.v1.Query.agents:type_name -> ecp.fsm.v1.AgentsQuery
+	48, // 10: ecp.fsm.v1.Query.standby:type_name -> ecp.fsm.v1.StandbyQuery
 	5,  // 11: ecp.fsm.v1.Query.keys:type_name -> ecp.fsm.v1.KeysQuery
-	10, // 12: ecp.fsm.v1.Answer.streams:type_name -> ecp.fsm.v1.StreamsAnswer
-	15, // 13: ecp.fsm.v1.Answer.fleet:type_name -> ecp.fsm.v1.FleetAnswer
-	24, // 14: ecp.fsm.v1.Answer.config:type_name -> ecp.fsm.v1.ConfigAnswer
-	29, // 15: ecp.fsm.v1.Answer.retry:type_name -> ecp.fsm.v1.RetryAnswer
-	20, // 16: ecp.fsm.v1.Answer.rollout:type_name -> ecp.fsm.v1.RolloutAnswer
-	31, // 17: ecp.fsm.v1.Answer.asked:type_name -> ecp.fsm.v1.AskedAnswer
-	33, // 18: ecp.fsm.v1.Answer.stranded:type_name -> ecp.fsm.v1.StrandedAnswer
-	35, // 19: ecp.fsm.v1.Answer.source:type_name -> ecp.fsm.v1.SourceAnswer
-	18, // 20: ecp.fsm.v1.Answer.progress:type_name -> ecp.fsm.v1.ProgressAnswer
-	45, // 21: ecp.fsm.v1.Answer.agents:type_name -> ecp.fsm.v1.AgentsAnswer
-	6,  // 22: ecp.fsm.v1.Answer.keys:type_name -> ecp.fsm.v1.KeysAnswer
-	7,  // 23: ecp.fsm.v1.KeysAnswer.keys:type_name -> ecp.fsm.v1.LoadedKey
-	8,  // 24: ecp.fsm.v1.KeysAnswer.agents:type_name -> ecp.fsm.v1.AgentKeys
-	40, // 25: ecp.fsm.v1.KeysAnswer.proxy_issuers:type_name -> ecp.fsm.v1.KeysAnswer.ProxyIssuersEntry
-	12, // 26: ecp.fsm.v1.StreamsAnswer.streams:type_name -> ecp.fsm.v1.StreamReport
-	11, // 27: ecp.fsm.v1.StreamsAnswer.refusals:type_name -> ecp.fsm.v1.ProxyRefusal
-	13, // 28: ecp.fsm.v1.StreamReport.types:type_name -> ecp.fsm.v1.TypeReport
-	0,  // 29: ecp.fsm.v1.StreamReport.sync:type_name -> ecp.fsm.v1.ProxySync.State
-	16, // 30: ecp.fsm.v1.FleetAnswer.proxies:type_name -> ecp.fsm.v1.ProxySync
-	0,  // 31: ecp.fsm.v1.ProxySync.state:type_name -> ecp.fsm.v1.ProxySync.State
-	16, // 32: ecp.fsm.v1.RolloutAnswer.others:type_name -> ecp.fsm.v1.ProxySync
-	21, // 33: ecp.fsm.v1.RolloutAnswer.step:type_name -> ecp.fsm.v1.Served
-	21, // 34: ecp.fsm.v1.RolloutAnswer.rest:type_name -> ecp.fsm.v1.Served
-	16, // 35: ecp.fsm.v1.RolloutAnswer.canaries:type_name -> ecp.fsm.v1.ProxySync
-	22, // 36: ecp.fsm.v1.Served.now:type_name -> ecp.fsm.v1.Traffic
-	22, // 37: ecp.fsm.v1.Served.before:type_name -> ecp.fsm.v1.Traffic
-	25, // 38: ecp.fsm.v1.ConfigAnswer.streams:type_name -> ecp.fsm.v1.StreamConfig
-	12, // 39: ecp.fsm.v1.StreamConfig.stream:type_name -> ecp.fsm.v1.StreamReport
-	26, // 40: ecp.fsm.v1.StreamConfig.types:type_name -> ecp.fsm.v1.TypeConfig
-	27, // 41: ecp.fsm.v1.TypeConfig.resources:type_name -> ecp.fsm.v1.ResourceConfig
-	1,  // 42: ecp.fsm.v1.ResourceConfig.status:type_name -> ecp.fsm.v1.ResourceConfig.Status
-	46, // 43: ecp.fsm.v1.AskedQuery.resources:type_name -> ecp.fsm.v1.ResourceKey
-	46, // 44: ecp.fsm.v1.AskedAnswer.lacking:type_name -> ecp.fsm.v1.ResourceKey
-	47, // 45: ecp.fsm.v1.StrandedAnswer.first:type_name -> ecp.fsm.v1.ProxyKey
-	48, // 46: ecp.fsm.v1.SourceQuery.ask:type_name -> ecp.fsm.v1.SourceSpec
-	41, // 47: ecp.fsm.v1.SourceAnswer.heard:type_name -> ecp.fsm.v1.SourceAnswer.HeardEntry
-	49, // 48: ecp.fsm.v1.SourceAnswer.found:type_name -> ecp.fsm.v1.FoundEndpoints
-	42, // 49: ecp.fsm.v1.SourceAnswer.failures:type_name -> ecp.fsm.v1.SourceAnswer.FailuresEntry
-	39, // 50: ecp.fsm.v1.ClusterReport.nodes:type_name -> ecp.fsm.v1.NodeReport
-	38, // 51: ecp.fsm.v1.ClusterReport.backup:type_name -> ecp.fsm.v1.BackupReport
-	37, // 52: ecp.fsm.v1.ClusterReport.archive:type_name -> ecp.fsm.v1.ArchiveReport
-	2,  // 53: ecp.fsm.v1.BackupReport.state:type_name -> ecp.fsm.v1.BackupReport.State
-	54, // [54:54] is the sub-list for method output_type
-	54, // [54:54] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	17, // 12: ecp.fsm.v1.Query.tenant:type_name -> ecp.fsm.v1.TenantQuery
+	10, // 13: ecp.fsm.v1.Answer.streams:type_name -> ecp.fsm.v1.StreamsAnswer
+	15, // 14: ecp.fsm.v1.Answer.fleet:type_name -> ecp.fsm.v1.FleetAnswer
+	27, // 15: ecp.fsm.v1.Answer.config:type_name -> ecp.fsm.v1.ConfigAnswer
+	32, // 16: ecp.fsm.v1.Answer.retry:type_name -> ecp.fsm.v1.RetryAnswer
+	23, // 17: ecp.fsm.v1.Answer.rollout:type_name -> ecp.fsm.v1.RolloutAnswer
+	34, // 18: ecp.fsm.v1.Answer.asked:type_name -> ecp.fsm.v1.AskedAnswer
+	36, // 19: ecp.fsm.v1.Answer.stranded:type_name -> ecp.fsm.v1.StrandedAnswer
+	38, // 20: ecp.fsm.v1.Answer.source:type_name -> ecp.fsm.v1.SourceAnswer
+	21, // 21: ecp.fsm.v1.Answer.progress:type_name -> ecp.fsm.v1.ProgressAnswer
+	49, // 22: ecp.fsm.v1.Answer.agents:type_name -> ecp.fsm.v1.AgentsAnswer
+	6,  // 23: ecp.fsm.v1.Answer.keys:type_name -> ecp.fsm.v1.KeysAnswer
+	18, // 24: ecp.fsm.v1.Answer.tenant:type_name -> ecp.fsm.v1.TenantAnswer
+	7,  // 25: ecp.fsm.v1.KeysAnswer.keys:type_name -> ecp.fsm.v1.LoadedKey
+	8,  // 26: ecp.fsm.v1.KeysAnswer.agents:type_name -> ecp.fsm.v1.AgentKeys
+	43, // 27: ecp.fsm.v1.KeysAnswer.proxy_issuers:type_name -> ecp.fsm.v1.KeysAnswer.ProxyIssuersEntry
+	12, // 28: ecp.fsm.v1.StreamsAnswer.streams:type_name -> ecp.fsm.v1.StreamReport
+	11, // 29: ecp.fsm.v1.StreamsAnswer.refusals:type_name -> ecp.fsm.v1.ProxyRefusal
+	13, // 30: ecp.fsm.v1.StreamReport.types:type_name -> ecp.fsm.v1.TypeReport
+	0,  // 31: ecp.fsm.v1.StreamReport.sync:type_name -> ecp.fsm.v1.ProxySync.State
+	19, // 32: ecp.fsm.v1.FleetAnswer.proxies:type_name -> ecp.fsm.v1.ProxySync
+	16, // 33: ecp.fsm.v1.FleetAnswer.omitted:type_name -> ecp.fsm.v1.OmittedProxies
+	44, // 34: ecp.fsm.v1.TenantAnswer.fleets:type_name -> ecp.fsm.v1.TenantAnswer.FleetsEntry
+	0,  // 35: ecp.fsm.v1.ProxySync.state:type_name -> ecp.fsm.v1.ProxySync.State
+	19, // 36: ecp.fsm.v1.RolloutAnswer.others:type_name -> ecp.fsm.v1.ProxySync
+	24, // 37: ecp.fsm.v1.RolloutAnswer.step:type_name -> ecp.fsm.v1.Served
+	24, // 38: ecp.fsm.v1.RolloutAnswer.rest:type_name -> ecp.fsm.v1.Served
+	19, // 39: ecp.fsm.v1.RolloutAnswer.canaries:type_name -> ecp.fsm.v1.ProxySync
+	25, // 40: ecp.fsm.v1.Served.now:type_name -> ecp.fsm.v1.Traffic
+	25, // 41: ecp.fsm.v1.Served.before:type_name -> ecp.fsm.v1.Traffic
+	28, // 42: ecp.fsm.v1.ConfigAnswer.streams:type_name -> ecp.fsm.v1.StreamConfig
+	12, // 43: ecp.fsm.v1.StreamConfig.stream:type_name -> ecp.fsm.v1.StreamReport
+	29, // 44: ecp.fsm.v1.StreamConfig.types:type_name -> ecp.fsm.v1.TypeConfig
+	30, // 45: ecp.fsm.v1.TypeConfig.resources:type_name -> ecp.fsm.v1.ResourceConfig
+	1,  // 46: ecp.fsm.v1.ResourceConfig.status:type_name -> ecp.fsm.v1.ResourceConfig.Status
+	50, // 47: ecp.fsm.v1.AskedQuery.resources:type_name -> ecp.fsm.v1.ResourceKey
+	50, // 48: ecp.fsm.v1.AskedAnswer.lacking:type_name -> ecp.fsm.v1.ResourceKey
+	51, // 49: ecp.fsm.v1.StrandedAnswer.first:type_name -> ecp.fsm.v1.ProxyKey
+	52, // 50: ecp.fsm.v1.SourceQuery.ask:type_name -> ecp.fsm.v1.SourceSpec
+	45, // 51: ecp.fsm.v1.SourceAnswer.heard:type_name -> ecp.fsm.v1.SourceAnswer.HeardEntry
+	53, // 52: ecp.fsm.v1.SourceAnswer.found:type_name -> ecp.fsm.v1.FoundEndpoints
+	46, // 53: ecp.fsm.v1.SourceAnswer.failures:type_name -> ecp.fsm.v1.SourceAnswer.FailuresEntry
+	42, // 54: ecp.fsm.v1.ClusterReport.nodes:type_name -> ecp.fsm.v1.NodeReport
+	41, // 55: ecp.fsm.v1.ClusterReport.backup:type_name -> ecp.fsm.v1.BackupReport
+	40, // 56: ecp.fsm.v1.ClusterReport.archive:type_name -> ecp.fsm.v1.ArchiveReport
+	2,  // 57: ecp.fsm.v1.BackupReport.state:type_name -> ecp.fsm.v1.BackupReport.State
+	15, // 58: ecp.fsm.v1.TenantAnswer.FleetsEntry.value:type_name -> ecp.fsm.v1.FleetAnswer
+	59, // [59:59] is the sub-list for method output_type
+	59, // [59:59] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_report_proto_init() }
@@ -3877,6 +4123,7 @@ func file_fsm_fsmpb_report_proto_init() {
 		(*Query_Standby)(nil),
 		(*Query_Keys)(nil),
 		(*Query_Probe)(nil),
+		(*Query_Tenant)(nil),
 	}
 	file_fsm_fsmpb_report_proto_msgTypes[1].OneofWrappers = []any{
 		(*Answer_Streams)(nil),
@@ -3891,6 +4138,7 @@ func file_fsm_fsmpb_report_proto_init() {
 		(*Answer_Agents)(nil),
 		(*Answer_Keys)(nil),
 		(*Answer_Probe)(nil),
+		(*Answer_Tenant)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3898,7 +4146,7 @@ func file_fsm_fsmpb_report_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_report_proto_rawDesc), len(file_fsm_fsmpb_report_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   40,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -3,6 +3,7 @@ package proxies
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/revision/outcomes"
+	"github.com/org/envoy-control-plane/internal/syncsummary"
 )
 
 const (
@@ -35,33 +37,28 @@ func (w *watch) awaitState(ctx context.Context, limit time.Duration, done func(*
 	return st
 }
 
-// catchUp returns a state with all revisions that the proxies have reported, because any of those may
-// have undone the watched one. Proxies that stay ahead of this node become pending.
-func (w *watch) catchUp(ctx context.Context, live map[string]*fsmpb.ProxySync) *fsm.State {
-	var reported uint64
-	for _, p := range live {
-		reported = max(reported, p.GetRevision())
-	}
+// catchUp returns a state with the newest revision that the proxies have reported, because any of
+// the revisions may have undone the watched one. It returns false if this node stays behind.
+func (w *watch) catchUp(ctx context.Context, reported uint64) (*fsm.State, bool) {
 	st := w.s.node.State()
 	f, _ := st.Fleet(w.Tenant, w.Fleet)
 	if reported <= f.GetRevision() {
-		return st
+		return st, true
 	}
 	// Waiting for that revision would not do, because a restore may have removed it.
 	ctx, cancel := context.WithTimeout(ctx, stateLag)
 	defer cancel()
 	if fresh, err := w.s.node.ConfirmedState(ctx); err == nil {
-		return fresh
+		return fresh, true
 	}
-	markPending(live, "this node to catch up with the cluster", func(has uint64) bool { return has > f.GetRevision() })
-	return st
+	return st, false
 }
 
 // markPending makes the synced proxies pending whose revision meets a condition.
-func markPending(live map[string]*fsmpb.ProxySync, waitingFor string, matches func(revision uint64) bool) {
-	for id, p := range live {
-		if p.GetState() == fsmpb.ProxySync_SYNCED && matches(p.GetRevision()) {
-			live[id] = &fsmpb.ProxySync{Proxy: id, State: fsmpb.ProxySync_PENDING, Revision: p.GetRevision(), WaitingFor: waitingFor}
+func (r *fleetReport) markPending(waitingFor string, matches func(revision uint64) bool) {
+	for i, p := range r.live {
+		if p.State == fsmpb.ProxySync_SYNCED && matches(p.Revision) {
+			r.live[i] = pendingSync(p.Proxy, p.Revision, waitingFor)
 		}
 	}
 }
@@ -76,37 +73,40 @@ func (w *watch) failedRollout(st *fsm.State) *fsmpb.Rollout {
 
 // discountUndone corrects the proxies that are synced only because they have a later revision, although
 // that lacks the watched change.
-func (w *watch) discountUndone(st *fsm.State, live map[string]*fsmpb.ProxySync, o outcomes.Outcome) {
+func (w *watch) discountUndone(st *fsm.State, r *fleetReport, o outcomes.Outcome) {
 	isRestored := w.Revision > 0 && o.Kind == outcomes.Pending && o.Carrier > w.Revision
 	switch failed := w.failedRollout(st); {
 	case failed != nil:
-		withdraw(live, failed.GetProxy(), failed.GetReason())
+		r.withdraw(failed.GetProxy(), failed.GetReason())
 	case o.Withdrawn():
 		undo := o.UndoneBy.GetUndo()
-		withdraw(live, undo.GetProxy(), undo.GetReason())
+		r.withdraw(undo.GetProxy(), undo.GetReason())
 	case isRestored && !o.WasDelivered:
-		markPending(live, fmt.Sprintf("revision %d, which restores this one", o.Carrier), func(has uint64) bool { return has < o.Carrier })
+		r.markPending(fmt.Sprintf("revision %d, which restores this one", o.Carrier), func(has uint64) bool { return has < o.Carrier })
 	}
 }
 
 // withdraw makes all proxies pending, except for the one that has rejected the rollout, if any.
-func withdraw(live map[string]*fsmpb.ProxySync, rejecting, reason string) {
-	for id := range live {
-		live[id] = &fsmpb.ProxySync{Proxy: id, State: fsmpb.ProxySync_PENDING, WaitingFor: "nothing: the fleet has gone back from this revision"}
+func (r *fleetReport) withdraw(rejecting, reason string) {
+	r.live = slices.DeleteFunc(r.live, func(p syncsummary.Sync) bool { return p.Proxy == rejecting })
+	r.unreported = slices.DeleteFunc(r.unreported, func(p *fsmpb.Proxy) bool { return p.GetId() == rejecting })
+	for i, p := range r.live {
+		r.live[i] = pendingSync(p.Proxy, 0, "nothing: the fleet has gone back from this revision")
 	}
 	if rejecting != "" {
-		live[rejecting] = &fsmpb.ProxySync{Proxy: rejecting, State: fsmpb.ProxySync_REJECTED, RejectedDetail: reason}
+		rejection := &fsmpb.ProxySync{Proxy: rejecting, State: fsmpb.ProxySync_REJECTED, RejectedDetail: reason}
+		r.live = append(r.live, syncsummary.SyncOf(rejection))
 	}
 }
 
 // allHave reports whether there are proxies, and all are synced with a revision or a later one.
-func allHave(live map[string]*fsmpb.ProxySync, revision uint64) bool {
-	for _, p := range live {
-		if p.GetState() != fsmpb.ProxySync_SYNCED || p.GetRevision() < revision {
+func (r *fleetReport) allHave(revision uint64) bool {
+	for _, p := range r.live {
+		if p.State != fsmpb.ProxySync_SYNCED || p.Revision < revision {
 			return false
 		}
 	}
-	return len(live) > 0
+	return len(r.live) > 0
 }
 
 // setOutcome adds an outcome to a status.
