@@ -79,5 +79,12 @@ func checkNames(c *rest.Call) error {
 
 // repeats reports whether a query parameter may be given several times.
 func repeats(r *rest.Route, parameter string) bool {
-	return r.Kind == rest.KindStream && parameter == "kind" || slices.Contains([]string{"first", "cluster", "ignore"}, parameter)
+	switch parameter {
+	case "kind":
+		return r.Kind == rest.KindStream
+	case "label":
+		return r.Operation == "listProxies" || r.Operation == "listProxyGroups"
+	default:
+		return slices.Contains([]string{"first", "cluster", "ignore"}, parameter)
+	}
 }

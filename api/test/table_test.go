@@ -103,6 +103,7 @@ func shapes() map[string]any {
 		"ManagedCertificate": wire.ManagedCertificate{}, "ManagedCertificateList": wire.List[wire.ManagedCertificate]{}, "ManagedCertificatePut": wire.ManagedCertificatePut{},
 		"ManagedCertificateWritten": wire.ManagedCertificateWritten{}, "CertificateStatus": wire.CertificateStatus{},
 		"Proxy": wire.Proxy{}, "ProxyProblem": wire.ProxyProblem{}, "Expiry": wire.Expiry{}, "ExpiryList": partialList[wire.Expiry]{}, "ProxyList": partialList[wire.Proxy]{}, "Locality": wire.Locality{},
+		"ProxyGroup": wire.ProxyGroup{}, "ProxyGroupList": partialList[wire.ProxyGroup]{},
 		"Status": wire.Status{}, "StatusProblem": wire.StatusProblem{}, "StatusChecked": wire.StatusChecked{},
 		"Stream": wire.Stream{}, "TypeStatus": wire.TypeStatus{}, "Rejected": wire.Rejected{},
 		"FleetStatus": wire.FleetStatus{}, "Undone": wire.Undone{}, "ProxyCounts": wire.ProxyCounts{}, "Rejection": wire.Rejection{},

@@ -166,6 +166,20 @@ type Rejection struct {
 	Detail string `json:"detail"`
 }
 
+// ProxyGroup counts the proxies that have one value of an attribute, such as their zone.
+type ProxyGroup struct {
+	// Value is "" for the proxies that have none.
+	Value string `json:"value"`
+	// Proxies is the sum of Synced, Pending, Rejected and Disconnected.
+	Proxies      int `json:"proxies"`
+	Synced       int `json:"synced"`
+	Pending      int `json:"pending"`
+	Rejected     int `json:"rejected"`
+	Disconnected int `json:"disconnected"`
+	// Newest counts the connected proxies that have their fleet's newest revision.
+	Newest int `json:"newest"`
+}
+
 // RejectionGroup is one text with which connected proxies of a fleet reject what they should have.
 type RejectionGroup struct {
 	Fleet  string `json:"fleet"`

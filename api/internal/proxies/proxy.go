@@ -1,11 +1,9 @@
 package proxies
 
 import (
-	"bytes"
 	"context"
 	"net"
 	"slices"
-	"strings"
 
 	"github.com/org/envoy-control-plane/api/internal/agents"
 	"github.com/org/envoy-control-plane/api/internal/problem"
@@ -15,76 +13,6 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
 )
-
-func (s *Service) listProxies(c *rest.Call, st *fsm.State) (any, error) {
-	t, err := rest.TenantOf(c, st)
-	if err != nil {
-		return nil, err
-	}
-	status, fleet := c.Query.Get("status"), c.Query.Get("fleet")
-	found := proxySearch(c.Query.Get("search"))
-	switch status {
-	case "", wire.StatusConnected, wire.StatusDisconnected, wire.SyncRejected:
-	default:
-		return nil, problem.InvalidParameter("status", "must be %s, %s or %s", wire.StatusConnected, wire.StatusDisconnected, wire.SyncRejected)
-	}
-	p, err := c.Page("proxies")
-	if err != nil {
-		return nil, err
-	}
-	keep := func(row *fsmpb.Proxy) bool {
-		return c.HasRole(row.GetFleet()) && (fleet == "" || row.GetFleet() == fleet) && hasStatus(row, status) && found(row)
-	}
-	candidates := st.Proxies(t.GetName(), p.After)
-	if fleet != "" {
-		candidates = st.ProxiesOfAfter(t.GetName(), fleet, p.After)
-	}
-	rows, next := rest.TakePage(p, candidates, (*fsmpb.Proxy).GetId, keep)
-	reports, failed := s.StreamReports(c.Ctx, t.GetName(), rows...)
-	agentReports := s.deps.Agents.Reports(c.Ctx, agents.BriefQuery(st, t.GetName(), rows...))
-	p.Missing = rest.MissingNodes(failed, agentReports.Missing...)
-	meant := FleetSuggester(c, st)
-	return rest.EncodePage(p, rows, next, (*fsmpb.Proxy).GetId, func(row *fsmpb.Proxy) (wire.Proxy, error) {
-		return s.ProxyJSON(c, st, row, reports[row.GetId()], agentReports, meant), nil
-	})
-}
-
-func hasStatus(row *fsmpb.Proxy, status string) bool {
-	if status == wire.SyncRejected {
-		return len(row.GetStreams()) > 0 && len(row.GetRejections()) > 0
-	}
-	return status == "" || statusJSON(row) == status
-}
-
-// proxySearch returns a filter for the proxies whose description contains every word of a query, in any
-// case. It reuses one buffer, because it may visit every proxy of a tenant.
-func proxySearch(query string) func(*fsmpb.Proxy) bool {
-	words := bytes.Fields(bytes.ToLower([]byte(query)))
-	var text []byte
-	addLine := func(parts ...string) {
-		for _, part := range parts {
-			text = append(text, strings.ToLower(part)...)
-		}
-		text = append(text, '\n')
-	}
-	return func(row *fsmpb.Proxy) bool {
-		if len(words) == 0 {
-			return true
-		}
-		text = text[:0]
-		addLine(row.GetId())
-		addLine(row.GetBuild())
-		addLine(row.GetLocality().GetRegion())
-		addLine(row.GetLocality().GetZone())
-		for _, s := range row.GetStreams() {
-			addLine(s.GetPeer())
-		}
-		for name, value := range row.GetLabels() {
-			addLine(name, "=", value)
-		}
-		return !slices.ContainsFunc(words, func(word []byte) bool { return !bytes.Contains(text, word) })
-	}
-}
 
 func (s *Service) getProxy(c *rest.Call, st *fsm.State) (any, error) {
 	row, err := proxyOf(c, st)

@@ -18,7 +18,12 @@ func (s *Service) Routes() []rest.Route {
 		{
 			Method: http.MethodGet, Pattern: rest.TenantPath + "/proxies", Operation: "listProxies",
 			Role: rest.Viewer, Scope: rest.ScopeWithin,
-			Query: rest.ListQuery("fleet", "status", "search"), Handle: read(s.listProxies),
+			Query: rest.ListQuery(filterParameters()...), Handle: read(s.listProxies),
+		},
+		{
+			Method: http.MethodGet, Pattern: rest.TenantPath + "/proxy-groups", Operation: "listProxyGroups",
+			Role: rest.Viewer, Scope: rest.ScopeWithin,
+			Query: rest.ListQuery(append(filterParameters(), "by")...), Handle: read(s.listProxyGroups),
 		},
 		{
 			Method: http.MethodGet, Pattern: rest.TenantPath + "/rejections", Operation: "listRejections",

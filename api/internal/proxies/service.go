@@ -31,6 +31,7 @@ type Service struct {
 
 	// These ask the nodes once for concurrent requests that want the same.
 	statuses *rest.Coalescer[Target, wire.FleetStatus]
+	censuses *rest.Coalescer[string, census]
 	progress *rest.Coalescer[Target, bool]
 	lacking  *rest.Coalescer[Target, []wire.MissingSecret]
 	rejected *rest.Coalescer[Target, *wire.Dependents]
@@ -43,6 +44,7 @@ func New(node *rest.Node, deps Deps) *Service {
 		node:     node,
 		deps:     deps,
 		statuses: rest.NewCoalescer[Target, wire.FleetStatus](),
+		censuses: rest.NewCoalescer[string, census](),
 		progress: rest.NewCoalescer[Target, bool](),
 		lacking:  rest.NewCoalescer[Target, []wire.MissingSecret](),
 		rejected: rest.NewCoalescer[Target, *wire.Dependents](),
