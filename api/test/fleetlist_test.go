@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
@@ -41,7 +42,7 @@ func TestFleetsSayWhatTheyWaitFor(t *testing.T) {
 	reason("") // it is stable at once, as the first one
 	r.change(cluster("web", `,"v":3`))
 	r.verdict(fsmpb.RolloutVerdict_ADVANCE)
-	reason("all proxies have it, it is not stable yet")
+	reason("accepted by 1 of 1 proxies, not stable yet")
 	r.change(cluster("web", `,"v":4`))
 	r.verdict(fsmpb.RolloutVerdict_FAIL)
 	reason("because")
@@ -115,5 +116,31 @@ func TestUsersOfLiveData(t *testing.T) {
 	}
 	if got := users(""); got != "edge [] mesh [] " {
 		t.Errorf("of nothing: %s", got)
+	}
+}
+
+// A rollout completes although a few proxies reject it or stay silent, so the fleet must not claim all.
+func TestBakingFleetGivesCounts(t *testing.T) {
+	t.Parallel()
+	r := newRolling(t)
+	r.change(cluster("web", `,"v":2`))
+	for r.rollout().Spread.IsZero() {
+		last, _ := r.ledger.state().Rollout("default", "edge", 0)
+		verdict := &fsmpb.RolloutVerdict{
+			Tenant: "default", Fleet: "edge", To: last.GetTo(), Step: last.GetStep(),
+			Action: fsmpb.RolloutVerdict_ADVANCE, Proxies: 4, Synced: 2,
+		}
+		step := &fsmpb.StepRollouts{Verdicts: []*fsmpb.RolloutVerdict{verdict}}
+		if result := r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_StepRollouts{StepRollouts: step}}); result.GetUnchanged() {
+			t.Fatalf("the verdict changes nothing: %v", result)
+		}
+	}
+	rejected := &fsmpb.ProxyReport_Rejected{TypeUrl: fsm.TypeListener, Version: "1-ab", Detail: "port in use", Revision: 1}
+	report(t, r.ledger, 9, &fsmpb.ProxyReport{
+		Tenant: "default", Id: "p3", Stream: 4, Report: &fsmpb.ProxyReport_Rejected_{Rejected: rejected},
+	})
+	got := decoded[wire.Fleet](r.get(fleetPath), 200)
+	if want := "accepted by 2 of 4 proxies, not stable yet; 1 with a rejection"; got.Reason != want {
+		t.Errorf("the reason is %q, want %q", got.Reason, want)
 	}
 }

@@ -116,7 +116,7 @@ type Rollout struct {
 	Strategy *Strategy     `json:"strategy"`
 	By       string        `json:"by"`
 	Started  time.Time     `json:"started"`
-	// Spread is when all proxies had the revision.
+	// Spread is when the last step ended: all proxies had the revision, except for a tolerated few.
 	Spread time.Time `json:"spread,omitzero"`
 	Ended  time.Time `json:"ended,omitzero"`
 	// SupersededBy is the revision that has taken the place of this one.

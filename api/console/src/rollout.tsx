@@ -38,13 +38,15 @@ export function RolloutPanel({ tenant, fleet }: { tenant: string; fleet: Fleet }
   const spreading = open(r) && !r.spread;
   const last = r.step >= r.steps.length;
   const approval = awaitsApproval(r);
-  const reason = r.reason || !r.spread && fleet.reason;
+  // While a revision bakes, the fleet's reason has the counts, unless it repeats the finding about a site.
+  const showsCounts = r.state === "Progressing" && !r.culprit && !fleet.site_finding;
+  const reason = r.reason || (!r.spread || showsCounts) && fleet.reason;
   const operator = mayChange(tenant, fleet.name);
   return (
     <section class="card rollout" aria-label="Rollout">
       <div class="row">
         <h2 ref={heading} tabIndex={-1}>Revision {r.to}{r.from > 0 && <small> (previous: {r.from})</small>}</h2>
-        {r.state === "Progressing" && r.spread && <Badge state={r.state}>on all proxies, not yet stable</Badge>}
+        {r.state === "Progressing" && r.spread && <Badge state={r.state}>not yet stable</Badge>}
         <small>by {r.by}, <Ago at={r.started} /></small>
       </div>
       {reason && !approval && <p class={r.state === "Degraded" ? "trouble" : ""}>{reason}</p>}

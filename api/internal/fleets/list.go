@@ -21,7 +21,7 @@ func waitsFor(last *fsmpb.Rollout, n headcount) string {
 	case last == nil || last.GetState() != fsmpb.Rollout_PROGRESSING:
 		return last.GetReason()
 	case last.GetSpreadAt() > 0:
-		return "all proxies have it, it is not stable yet"
+		return describeBake(last, n)
 	case n.connected > 0:
 		return ""
 	case n.all == 0 && last.GetFrom() == 0:
@@ -29,6 +29,20 @@ func waitsFor(last *fsmpb.Rollout, n headcount) string {
 	default:
 		return "waits until a proxy connects"
 	}
+}
+
+// describeBake says which proxies have a revision that is not stable yet. A rollout tolerates some
+// that reject it or stay silent, and ignores rejections that it did not cause.
+func describeBake(r *fsmpb.Rollout, n headcount) string {
+	text := "offered to all proxies, not stable yet"
+	// A rollback skips the steps, and keeps the counts of the rollout that it undoes.
+	if step := r.GetSteps()[r.GetStep()]; step.GetProxies() > 0 && r.GetSpreadAt() != r.GetStartedAt() {
+		text = fmt.Sprintf("accepted by %d of %d proxies, not stable yet", step.GetSynced(), step.GetProxies())
+	}
+	if n.rejected > 0 {
+		text += fmt.Sprintf("; %d with a rejection", n.rejected)
+	}
+	return text
 }
 
 // urgencyPaused is the highest urgency value at which a fleet needs somebody.
