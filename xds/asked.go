@@ -36,10 +36,13 @@ func (s *Server) answerAsked(q *fsmpb.AskedQuery) *fsmpb.AskedAnswer {
 	a, now := &fsmpb.AskedAnswer{}, time.Now()
 	streams := s.hub.streams(q.GetTenant(), q.GetFleet())
 	seen, asked := map[typeNames]struct{}{}, map[uint32]struct{}{}
-	started := make(map[string]struct{}, len(streams))
+	started := map[string]struct{}{}
 	buffer := make([]typeNames, 0, session.MaxTypes)
 	rev := s.hub.newest(fleetKey{q.GetTenant(), q.GetFleet()})
 	for _, st := range streams {
+		if q.GetStopEarly() && len(asked) == len(q.GetResources()) {
+			break
+		}
 		all, complete := st.asks(buffer, now)
 		if complete {
 			started[st.id.Proxy] = struct{}{}

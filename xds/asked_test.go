@@ -112,3 +112,28 @@ func TestAskedForVirtualHosts(t *testing.T) {
 		}
 	}
 }
+
+// With stop_early, the node visits no proxy after the first that asks for everything.
+func TestAskedStopsEarly(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.replace(listener(t, "in", 1))
+		for _, id := range []string{"p1", "p2"} {
+			c := f.connectAs(adsDelta, node(id, "web", ""))
+			c.subscribe(fsm.TypeListener)
+			c.accept("listener in")
+		}
+		listeners := key(fsm.TypeListener, "in")
+		f.wantAsked("[0] started 2", listeners)
+		started := func(keys ...*fsmpb.ResourceKey) uint32 {
+			q := &fsmpb.AskedQuery{Tenant: "default", Fleet: "web", Resources: keys, StopEarly: true}
+			return f.server.answerAsked(q).GetStarted()
+		}
+		if n := started(listeners); n != 1 {
+			t.Errorf("it visited %d proxies, although the first asks for the listener", n)
+		}
+		if n := started(listeners, key(fsm.TypeCluster, "a")); n != 2 {
+			t.Errorf("it visited %d proxies, although none asks for the cluster", n)
+		}
+	})
+}

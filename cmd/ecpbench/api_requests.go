@@ -48,7 +48,7 @@ func proxyReads() []string {
 	fleet := "/fleets/" + fleetName(0)
 	return []string{
 		"/fleets", fleet + "/status", fleet + "/rollout", fleet + "/traffic", "/traffic", "/sites",
-		"/proxies", "/proxies?search=nothing", "/rejections", "/expiries", "/history",
+		"/proxies", "/proxies?search=nothing", "/proxy-groups?by=zone", "/rejections", "/expiries", "/history",
 	}
 }
 

@@ -2811,10 +2811,13 @@ func (x *RetryAnswer) GetRetried() uint32 {
 // AskedQuery asks which of these resources the proxies of a fleet ask for, whether the fleet has them
 // or not.
 type AskedQuery struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Fleet         string                 `protobuf:"bytes,2,opt,name=fleet,proto3" json:"fleet,omitempty"`
-	Resources     []*ResourceKey         `protobuf:"bytes,3,rep,name=resources,proto3" json:"resources,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Tenant    string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Fleet     string                 `protobuf:"bytes,2,opt,name=fleet,proto3" json:"fleet,omitempty"`
+	Resources []*ResourceKey         `protobuf:"bytes,3,rep,name=resources,proto3" json:"resources,omitempty"`
+	// The node may stop once it has found a proxy for each resource. Started and lacking are then
+	// incomplete.
+	StopEarly     bool `protobuf:"varint,4,opt,name=stop_early,json=stopEarly,proto3" json:"stop_early,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2868,6 +2871,13 @@ func (x *AskedQuery) GetResources() []*ResourceKey {
 		return x.Resources
 	}
 	return nil
+}
+
+func (x *AskedQuery) GetStopEarly() bool {
+	if x != nil {
+		return x.StopEarly
+	}
+	return false
 }
 
 type AskedAnswer struct {
@@ -3878,12 +3888,14 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\x05proxy\x18\x02 \x01(\tR\x05proxy\x12\x19\n" +
 	"\btype_url\x18\x03 \x01(\tR\atypeUrl\"'\n" +
 	"\vRetryAnswer\x12\x18\n" +
-	"\aretried\x18\x01 \x01(\rR\aretried\"q\n" +
+	"\aretried\x18\x01 \x01(\rR\aretried\"\x90\x01\n" +
 	"\n" +
 	"AskedQuery\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05fleet\x18\x02 \x01(\tR\x05fleet\x125\n" +
-	"\tresources\x18\x03 \x03(\v2\x17.ecp.fsm.v1.ResourceKeyR\tresources\"p\n" +
+	"\tresources\x18\x03 \x03(\v2\x17.ecp.fsm.v1.ResourceKeyR\tresources\x12\x1d\n" +
+	"\n" +
+	"stop_early\x18\x04 \x01(\bR\tstopEarly\"p\n" +
 	"\vAskedAnswer\x12\x14\n" +
 	"\x05asked\x18\x01 \x03(\rR\x05asked\x12\x18\n" +
 	"\astarted\x18\x02 \x01(\rR\astarted\x121\n" +

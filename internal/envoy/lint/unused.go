@@ -317,6 +317,9 @@ func (a *analysis) confirm(all []suspect) []suspect {
 		for _, x := range all {
 			q.Resources = append(q.Resources, x.key)
 		}
+		// A request clears an uncertain suspect for good. Usually all suspects are of that kind, and the
+		// first proxy clears them, so that the nodes need not visit thousands.
+		q.StopEarly = !slices.ContainsFunc(all, func(x suspect) bool { return x.certain })
 		answers, failed := a.linter.Gather(a.ctx, &fsmpb.Query{Query: &fsmpb.Query_Asked{Asked: q}})
 		for _, answer := range answers {
 			started = started || answer.GetAsked().GetStarted() > 0
