@@ -38,6 +38,8 @@ type bootstrapper struct {
 	// level is the initial feature level of the cluster that this node has helped
 	// to create; 0: it has not.
 	level atomic.Uint32
+	// foreign are the ignored clusters that the log has named. Only run uses it.
+	foreign []string
 }
 
 const (
@@ -138,9 +140,10 @@ var errBusy = errors.New("another bootstrap is already in progress")
 
 // findCluster looks for a cluster to join, and if there is none, for the members
 // of a new one. One answer from a member of a cluster is enough to prevent a new
-// cluster.
+// cluster, unless that cluster is foreign.
 func (b *bootstrapper) findCluster(ctx context.Context, rt *runtime) (wait string, err error) {
 	v := b.n.probeMembers(ctx, rt)
+	b.logForeign(v.foreign)
 	members, wait := v.members()
 	if wait != "" {
 		return wait, nil
@@ -196,6 +199,18 @@ func (b *bootstrapper) findCluster(ctx context.Context, rt *runtime) (wait strin
 	return b.collectPromises(ctx, rt, p)
 }
 
+// logForeign names each ignored cluster once.
+func (b *bootstrapper) logForeign(ids []string) {
+	for _, id := range ids {
+		if slices.Contains(b.foreign, id) {
+			continue
+		}
+		b.foreign = append(b.foreign, id)
+		b.n.log.Warn("ignoring another cluster that has contacted this node; to join it, add one of its nodes to --join; "+
+			"to keep the clusters apart, give each its own --gossip-key-file", "cluster_id", id)
+	}
+}
+
 func noAnswerFrom(silent []string) string {
 	if len(silent) == 0 {
 		return ""
@@ -208,11 +223,13 @@ func noAnswerFrom(silent []string) string {
 // nodes that do not see each other would create two clusters.
 func (b *bootstrapper) chooseMembers(v probeResults) (chosen []*clusterpb.Seed, wait string) {
 	cfg := &b.n.cfg
+	// A silent address could also belong to an ignored cluster, which would then not be foreign.
+	needsAll := len(cfg.InitialMembers) == 0 || len(v.foreign) > 0
+	if needsAll && len(v.silent) > 0 {
+		return nil, "responses from " + strings.Join(v.silent, ", ")
+	}
 	if len(cfg.InitialMembers) > 0 {
 		return b.initialMembers(v)
-	}
-	if len(v.silent) > 0 {
-		return nil, "responses from " + strings.Join(v.silent, ", ")
 	}
 	if !cfg.NonVoter {
 		chosen = append(chosen, b.self())

@@ -329,6 +329,8 @@ type memberList interface {
 	// Addresses returns the gossip addresses behind Config.Join, and the names
 	// that cannot be resolved.
 	Addresses(ctx context.Context) (addresses, unknown []string)
+	// JoinedIndirectly reports whether an unknown member has responded at one of those addresses.
+	JoinedIndirectly() bool
 	Leave(timeout time.Duration) error
 	Close() error
 }

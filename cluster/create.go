@@ -57,5 +57,6 @@ func (noGossip) Run(context.Context) error                 { return nil }
 func (noGossip) Members() []gossip.Member                  { return nil }
 func (noGossip) RaftAddresses(string) []string             { return nil }
 func (noGossip) Addresses(context.Context) (_, _ []string) { return nil, nil }
+func (noGossip) JoinedIndirectly() bool                    { return false }
 func (noGossip) Leave(time.Duration) error                 { return nil }
 func (noGossip) Close() error                              { return nil }

@@ -88,6 +88,8 @@ type probeResults struct {
 	// silent are the known nodes, and the addresses of Config.Join, that did not
 	// answer.
 	silent []string
+	// foreign are the clusters whose members are in neither; see foreignClusters.
+	foreign []string
 }
 
 // probeMembers asks every member that gossip knows, and checks that there is one
@@ -101,7 +103,7 @@ func (n *Node) probeMembers(ctx context.Context, rt *runtime) probeResults {
 		mu sync.Mutex
 		wg sync.WaitGroup
 	)
-	silent := map[string]bool{}
+	silent := map[string]string{} // the cluster that gossip names, by server id
 	var responses []memberResponse
 	for _, m := range rt.gossip.Members() {
 		inGossip[m.GossipAddress] = true
@@ -114,7 +116,7 @@ func (n *Node) probeMembers(ctx context.Context, rt *runtime) probeResults {
 				mu.Lock()
 				defer mu.Unlock()
 				if err != nil {
-					silent[m.Meta.ServerId] = true
+					silent[m.Meta.ServerId] = m.Meta.ClusterId
 					return
 				}
 				configured := a == m.RaftAddress() && slices.Contains(addresses, m.GossipAddress)
@@ -123,7 +125,14 @@ func (n *Node) probeMembers(ctx context.Context, rt *runtime) probeResults {
 		}
 	}
 	wg.Wait()
-	for _, r := range onOwnSide(responses, n.ident.ClusterID()) {
+	responses = onOwnSide(responses, n.ident.ClusterID())
+	if n.ident.ClusterID() == "" {
+		v.foreign = n.foreignClusters(ctx, rt, responses)
+	}
+	for _, r := range responses {
+		if slices.Contains(v.foreign, r.info.ClusterId) {
+			continue
+		}
 		// A copy that was recovered without --trial responds with the server id of the original.
 		if r.info.ServerId != self && !dismisses(v.infos[r.info.ServerId], r.info) {
 			v.infos[r.info.ServerId] = r.info
@@ -134,7 +143,10 @@ func (n *Node) probeMembers(ctx context.Context, rt *runtime) probeResults {
 			v.silent = append(v.silent, a)
 		}
 	}
-	for id := range silent {
+	for id, cluster := range silent {
+		if slices.Contains(v.foreign, cluster) {
+			continue
+		}
 		// A node whose disk was wiped answers as its new incarnation.
 		if v.node(nodeOf(id)) == nil && nodeOf(id) != n.cfg.NodeID {
 			v.silent = append(v.silent, id)

@@ -219,6 +219,9 @@ func (g *simGossip) Addresses(context.Context) (addresses, unknown []string) {
 	return addresses, nil
 }
 
+// JoinedIndirectly implements memberList.
+func (g *simGossip) JoinedIndirectly() bool { return false }
+
 // Leave implements memberList.
 func (g *simGossip) Leave(time.Duration) error { return nil }
 

@@ -84,6 +84,8 @@ func (g *wireGossip) Addresses(context.Context) (addresses, unknown []string) {
 	return slices.DeleteFunc(slices.Clone(g.cfg.Join), func(a string) bool { return a == g.address() }), nil
 }
 
+func (g *wireGossip) JoinedIndirectly() bool { return false }
+
 func (g *wireGossip) Leave(time.Duration) error { return g.Close() }
 
 func (g *wireGossip) Close() error {

@@ -1118,7 +1118,9 @@ type NodeInfo struct {
 	// Absent if its cluster has no quorum, as far as it knows.
 	QuorumSpan *QuorumSpan `protobuf:"bytes,73,opt,name=quorum_span,json=quorumSpan,proto3" json:"quorum_span,omitempty"`
 	// Absent in older versions.
-	Condition     *Condition `protobuf:"bytes,80,opt,name=condition,proto3" json:"condition,omitempty"`
+	Condition *Condition `protobuf:"bytes,80,opt,name=condition,proto3" json:"condition,omitempty"`
+	// The node IDs in its Raft configuration. Absent in older versions.
+	Nodes         []string `protobuf:"bytes,81,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1429,6 +1431,13 @@ func (x *NodeInfo) GetQuorumSpan() *QuorumSpan {
 func (x *NodeInfo) GetCondition() *Condition {
 	if x != nil {
 		return x.Condition
+	}
+	return nil
+}
+
+func (x *NodeInfo) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
 	}
 	return nil
 }
@@ -2673,7 +2682,7 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\tPerformed\x126\n" +
 	"\x06notice\x18\x01 \x01(\v2\x1e.ecp.cluster.v1.RecoveryNoticeR\x06notice\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12)\n" +
-	"\x10former_addresses\x18\x03 \x03(\tR\x0fformerAddresses\"\xa8\n" +
+	"\x10former_addresses\x18\x03 \x03(\tR\x0fformerAddresses\"\xbe\n" +
 	"\n" +
 	"\bNodeInfo\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x1d\n" +
@@ -2724,7 +2733,8 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\x12ignored_recoveries\x18H \x03(\tR\x11ignoredRecoveries\x12;\n" +
 	"\vquorum_span\x18I \x01(\v2\x1a.ecp.cluster.v1.QuorumSpanR\n" +
 	"quorumSpan\x127\n" +
-	"\tcondition\x18P \x01(\v2\x19.ecp.cluster.v1.ConditionR\tcondition\"\x9f\x01\n" +
+	"\tcondition\x18P \x01(\v2\x19.ecp.cluster.v1.ConditionR\tcondition\x12\x14\n" +
+	"\x05nodes\x18Q \x03(\tR\x05nodes\"\x9f\x01\n" +
 	"\tCondition\x123\n" +
 	"\bfindings\x18\x01 \x03(\v2\x17.ecp.cluster.v1.FindingR\bfindings\x12\x1d\n" +
 	"\n" +

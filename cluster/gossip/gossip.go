@@ -69,6 +69,8 @@ type Gossip struct {
 	lookupIP func(ctx context.Context, host string) ([]net.IPAddr, error)
 	// guessed is set if the node gossips a guessed address; see guess.go.
 	guessed atomic.Bool
+	// indirect is the result of JoinedIndirectly.
+	indirect atomic.Bool
 	// joined signals a new member with a guessed address.
 	joined chan struct{}
 

@@ -3,7 +3,9 @@ package gossip
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -196,4 +198,48 @@ func TestMetadataFits(t *testing.T) {
 	if b := encode(m); b == nil || len(b) > memberlist.MetaMaxSize {
 		t.Errorf("the longest metadata that Validate lets pass takes %d bytes", len(b))
 	}
+}
+
+func TestJoinedIndirectly(t *testing.T) {
+	t.Parallel()
+	ports := free(t, 4)
+	seed := fmt.Sprintf("127.0.0.1:%d", ports[0])
+	start(t, "n1/1", ports[0])
+	direct := start(t, "n2/1", ports[1], seed, fmt.Sprintf("127.0.0.1:%d", ports[3]))
+	indirect := start(t, "n3/1", ports[2], forward(t, seed))
+	testkit.Until(t, "the join through the forwarder", indirect.JoinedIndirectly)
+	direct.joinMissing(t.Context())
+	if direct.JoinedIndirectly() {
+		t.Error("a member's own address, or one that does not respond, counts as indirect")
+	}
+}
+
+// forward returns an address whose TCP connections lead to a target.
+func forward(t *testing.T, target string) string {
+	t.Helper()
+	ln, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { ln.Close() })
+	relay := func(in net.Conn) {
+		defer in.Close()
+		out, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", target)
+		if err != nil {
+			return
+		}
+		defer out.Close()
+		go func() { _, _ = io.Copy(out, in) }()
+		_, _ = io.Copy(in, out)
+	}
+	go func() {
+		for {
+			in, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			go relay(in)
+		}
+	}()
+	return ln.Addr().String()
 }

@@ -37,14 +37,23 @@ func (g *Gossip) joinMissing(ctx context.Context) bool {
 			continue
 		}
 		wg.Go(func() {
-			if n, err := list.Join([]string{a}); (err != nil || n == 0) && slices.Contains(addresses, a) {
+			n, err := list.Join([]string{a})
+			switch {
+			case !slices.Contains(addresses, a):
+			case err != nil || n == 0:
 				silent.Add(1)
+			case !slices.ContainsFunc(g.Members(), func(m Member) bool { return m.GossipAddress == a }):
+				g.indirect.Store(true)
 			}
 		})
 	}
 	wg.Wait()
 	return silent.Load() == 0 && len(unknown) == 0
 }
+
+// JoinedIndirectly reports whether an address of Config.Join has responded although no member
+// advertises it, as that of a load balancer would. Any member may be behind it.
+func (g *Gossip) JoinedIndirectly() bool { return g.indirect.Load() }
 
 // Addresses returns the gossip addresses behind Config.Join, except this node's own, and
 // the names that cannot be resolved.

@@ -1,0 +1,50 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"github.com/org/envoy-control-plane/cluster/clusterpb"
+)
+
+// foreignClusters returns the IDs of the clusters that an empty node must ignore.
+//
+// A cluster keeps dialing the addresses that its nodes once had. Without a gossip key, it thereby
+// reaches whichever node starts there, such as the first node of a staging cluster. Ignoring the
+// right cluster would be worse, because the node could then help to create a second one. A cluster
+// is therefore foreign only if all of these hold:
+//
+//   - Config.Join names another node.
+//   - None of the cluster's members is at those addresses, or may be behind one of them.
+//   - Its members say that it has no node of this name, which a node with a wiped disk would have.
+func (n *Node) foreignClusters(ctx context.Context, rt *runtime, responses []memberResponse) []string {
+	addresses, unresolved := rt.gossip.Addresses(ctx)
+	if len(addresses)+len(unresolved) == 0 || rt.gossip.JoinedIndirectly() {
+		return nil
+	}
+	mayBeOwn := map[string]bool{}
+	for _, m := range rt.gossip.Members() {
+		if slices.Contains(addresses, m.GossipAddress) {
+			mayBeOwn[m.Meta.GetClusterId()] = true
+		}
+	}
+	var ids []string
+	for _, r := range responses {
+		id := r.info.GetClusterId()
+		if r.configured || mayKnow(r.info, n.cfg.NodeID) {
+			mayBeOwn[id] = true
+		}
+		if id != "" && r.info.GetConfigured() {
+			ids = append(ids, id)
+		}
+	}
+	ids = slices.DeleteFunc(ids, func(id string) bool { return mayBeOwn[id] })
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// mayKnow reports whether a member's configuration has a node, or its version cannot say so.
+func mayKnow(info *clusterpb.NodeInfo, nodeID string) bool {
+	isOlder := info.GetConfigured() && len(info.GetNodes()) == 0
+	return isOlder || slices.Contains(info.GetNodes(), nodeID)
+}
