@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -71,8 +72,8 @@ func newBucket(u *url.URL, creds *credentials.Credentials) (*bucket, error) {
 		mistake("invalid query parameters: %w", err)
 	}
 	for name := range params {
-		if name != "endpoint" && name != "region" && name != "path-style" {
-			mistake("unknown parameter %q; use endpoint, region or path-style", name)
+		if !slices.Contains([]string{"endpoint", "region", "path-style", "dual-stack"}, name) {
+			mistake("unknown parameter %q; use endpoint, region, path-style or dual-stack", name)
 		}
 	}
 	o := &minio.Options{
@@ -89,6 +90,10 @@ func newBucket(u *url.URL, creds *credentials.Credentials) (*bucket, error) {
 			o.BucketLookup = minio.BucketLookupDNS
 		}
 	}
+	dualStack, err := strconv.ParseBool(cmp.Or(params.Get("dual-stack"), "true"))
+	if err != nil {
+		mistake("dual-stack: must be true or false, got %q", params.Get("dual-stack"))
+	}
 	text := cmp.Or(params.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), publicEndpoint)
 	endpoint, err := url.Parse(text)
 	if err != nil || (endpoint.Scheme != "http" && endpoint.Scheme != "https") || endpoint.Host == "" || strings.Trim(endpoint.Path, "/") != "" {
@@ -102,6 +107,9 @@ func newBucket(u *url.URL, creds *credentials.Credentials) (*bucket, error) {
 	if err != nil {
 		return nil, fmt.Errorf("endpoint: %w", err)
 	}
+	// The client replaces the name of an AWS endpoint, even of an explicit one, with a dual-stack name.
+	// The private DNS of a VPC endpoint may not cover that name.
+	client.SetS3EnableDualstack(dualStack)
 	b := &bucket{client: client, bucket: u.Host}
 	if prefix := strings.Trim(u.Path, "/"); prefix != "" {
 		b.prefix = prefix + "/"

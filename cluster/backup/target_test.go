@@ -6,9 +6,13 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
 func TestParseTarget(t *testing.T) {
@@ -150,4 +154,33 @@ func read(t *testing.T, to Target, name string) []byte {
 		t.Fatal(err)
 	}
 	return b
+}
+
+// Signing a URL shows the host that the client would use, without a request.
+func TestDualStackCanBeTurnedOff(t *testing.T) {
+	t.Parallel()
+	const target = "s3://backups?region=eu-central-1&endpoint=https://s3.eu-central-1.amazonaws.com"
+	open := func(parameter string) (*bucket, error) {
+		u, err := url.Parse(target + parameter)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return newBucket(u, credentials.NewStaticV4("id", "secret", ""))
+	}
+	for parameter, want := range map[string]string{
+		"":                  "backups.s3.dualstack.eu-central-1.amazonaws.com",
+		"&dual-stack=false": "backups.s3.eu-central-1.amazonaws.com",
+	} {
+		b, err := open(parameter)
+		if err != nil {
+			t.Fatal(err)
+		}
+		signed, err := b.client.PresignedGetObject(t.Context(), b.bucket, "x", time.Minute, nil)
+		if err != nil || signed.Host != want {
+			t.Errorf("with %q, the URL is %v (%v), want the host %s", parameter, signed, err, want)
+		}
+	}
+	if _, err := open("&dual-stack=maybe"); err == nil || !strings.Contains(err.Error(), "dual-stack: must be true or false") {
+		t.Errorf("an invalid value gives %v", err)
+	}
 }
