@@ -60,6 +60,23 @@ func TestChartLetsPassWhatIsNamed(t *testing.T) {
 	}
 }
 
+func TestChartLetsNodesReachPodIdentity(t *testing.T) {
+	var networks []string
+	objects := render(t, "helm/cases/five.yaml")
+	for _, rule := range only[networkingv1.NetworkPolicy](t, objects, "NetworkPolicy/envoy-control-networkpolicy").Spec.Egress {
+		for _, to := range rule.To {
+			if to.IPBlock != nil {
+				networks = append(networks, to.IPBlock.CIDR)
+			}
+		}
+	}
+	for _, want := range []string{"169.254.170.23/32", "fd00:ec2::23/128"} {
+		if !slices.Contains(networks, want) {
+			t.Errorf("the nodes may reach %q, but not %s", networks, want)
+		}
+	}
+}
+
 // TestChartLetsNodesOut: nodes reach the authorities, and of other servers exactly those in the networks that they may call.
 func TestChartLetsNodesOut(t *testing.T) {
 	out := func(file string) (rules []string) {

@@ -108,6 +108,7 @@ spec:
     # The EKS endpoint that provides IAM role credentials to pods.
     - to:
         - ipBlock: {cidr: 169.254.170.23/32}
+        - ipBlock: {cidr: "fd00:ec2::23/128"}
       ports:
         - {protocol: TCP, port: 80}
     {{- end }}
