@@ -29,6 +29,8 @@ type condition struct {
 	// unavailableSince is indexed by node ID. The leader probes regularly, and the others follow it.
 	unavailableSince map[string]time.Time
 	observedAt       time.Time
+	// commits needs no lock, because only sampleFindings uses it.
+	commits commitWatch
 }
 
 func isAvailable(info *clusterpb.NodeInfo) bool { return info.GetReady() && info.GetReason() == "" }
@@ -97,6 +99,10 @@ func (n *Node) sampleFindings(rt *runtime) {
 		add(diagnosis.StorageFull, fmt.Sprintf("the disk of %s is full", n.cfg.DataDir))
 	} else if percent := diskusage.Percent(n.cfg.DataDir); percent >= nearlyFullPercent {
 		add(diagnosis.DiskSpaceLow, fmt.Sprintf("the disk of %s is %d%% full", n.cfg.DataDir, percent))
+	}
+	if n.condition.commits.observe(rt.raft, time.Now()) >= stalledAfter {
+		add(diagnosis.WritesStalled, fmt.Sprintf("it leads, but has committed none of its pending writes for more than %s, "+
+			"because no quorum stores them", stalledAfter))
 	}
 	add(diagnosis.UnsafeSetting, n.cfg.Warnings...)
 	add(diagnosis.FormerMemberRunning, n.formerMemberWarnings()...)

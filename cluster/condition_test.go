@@ -82,5 +82,19 @@ func TestDiagnoseNoticesAnOutageWhileNothingCommits(t *testing.T) {
 		if _, nodes := lead.Diagnose(t.Context()); nodes[dead.cfg.NodeID].Restarting {
 			t.Error("the dead node is still excused")
 		}
+		reportsStall := func() bool {
+			_, nodes := lead.Diagnose(t.Context())
+			isStall := func(f diagnosis.Finding) bool { return f.Code == diagnosis.WritesStalled }
+			return slices.ContainsFunc(nodes[lead.NodeID()].Findings, isStall)
+		}
+		if !reportsStall() {
+			t.Error("the leader does not report that it commits nothing")
+		}
+		dead.up()
+		awaitReady(t, dead)
+		time.Sleep(5 * time.Second)
+		if reportsStall() {
+			t.Error("the leader still reports a stall, although a quorum is back")
+		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -23,6 +24,8 @@ type simChecks struct {
 	leaders map[uint64]string // by term
 	hashes  map[uint64]simHash
 	errs    []error
+	// stalls counts how often watchStalls has found a stalled leader.
+	stalls atomic.Int64
 }
 
 type simHash struct {

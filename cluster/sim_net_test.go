@@ -4,11 +4,15 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // simNet carries messages in simulated time. Their order is not kept.
 type simNet struct {
+	// dropsEntries makes every request with log entries time out, while heartbeats arrive.
+	dropsEntries atomic.Bool
+
 	trace *simTrace
 	// closed ends everything that is in progress.
 	closed chan struct{}

@@ -87,6 +87,10 @@ func (c *simCarrier) call(target raft.ServerAddress, command any, body []byte) (
 	}}
 	m.progress = make(chan struct{}, 1)
 	c.x.sim.checks.sent(m)
+	if r, ok := command.(*raft.AppendEntriesRequest); ok && len(r.Entries) > 0 && n.dropsEntries.Load() {
+		n.pause(time.Second)
+		return nil, errSimTimeout
+	}
 	answer := make(chan simAnswer, 1)
 	n.wg.Go(func() { c.send(m, answer) })
 	for _, later := range n.repetitions(m) {

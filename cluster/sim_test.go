@@ -122,6 +122,7 @@ func (s *simulation) run() {
 			clients <- struct{}{}
 		}()
 	}
+	go s.watchStalls(ctx)
 	s.faults()
 	s.settle(cancel, clients)
 	if s.final != nil {

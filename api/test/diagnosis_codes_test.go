@@ -31,6 +31,7 @@ var problemCases = map[diagnosis.Code]problemCase{
 	diagnosis.SecretsUnreadable:   nodeFinding("critical", diagnosis.SecretsUnreadable),
 	diagnosis.StorageFull:         nodeFinding("critical", diagnosis.StorageFull),
 	diagnosis.UnsafeSetting:       nodeFinding("note", diagnosis.UnsafeSetting),
+	diagnosis.WritesStalled:       nodeFinding("critical", diagnosis.WritesStalled),
 
 	diagnosis.NoLeader: {"critical", "cluster", func(x *installation) {
 		x.report.Nodes[0].Leader = false
