@@ -296,3 +296,38 @@ func TestArrivalUnderWrongClockReplacesNoLaterProxy(t *testing.T) {
 	c.disconnect("crashes")
 	c.wantAfter(time.Minute)
 }
+
+func TestVerdictsOutlastRetirement(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, fsm.SupportedLevel)
+	want := func(verdicts ...departure.Verdict) {
+		t.Helper()
+		fleet := departure.Fleet{State: c.state, Tenant: "default", Name: "edge", Now: c.now}
+		var got []departure.Verdict
+		replaced := 0
+		for _, d := range fleet.Departures() {
+			got = append(got, d.Verdict)
+			if d.Verdict == departure.Replaced {
+				replaced++
+			}
+		}
+		if !slices.Equal(got, verdicts) || fleet.CountReplaced() != replaced {
+			t.Fatalf("got %v with %d replaced, want %v", got, fleet.CountReplaced(), verdicts)
+		}
+	}
+	c.connect("a", "first", "second")
+	c.wantAfter(time.Hour)
+	c.connect("a", "new")
+	c.disconnect("first")
+	want(departure.Replaced)
+	c.wantAfter(time.Hour, "first")
+	c.disconnect("second")
+	want(departure.Replaced, departure.Reconnecting)
+	c.wantAfter(time.Minute)
+	want(departure.Replaced, departure.Missing)
+	c.wantAfter(time.Hour, "second")
+	want(departure.Replaced, departure.ScaledDown)
+	c.wantAfter(time.Hour)
+	c.connect("a", "newer")
+	want(departure.Replaced, departure.Replaced)
+}

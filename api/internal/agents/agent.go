@@ -105,20 +105,11 @@ func (s *Service) Reports(ctx context.Context, q *fsmpb.AgentsQuery) agentstatus
 func BriefQuery(st *fsm.State, tenant string, rows ...*fsmpb.Proxy) *fsmpb.AgentsQuery {
 	q := &fsmpb.AgentsQuery{Tenant: tenant, Brief: true}
 	for _, row := range rows {
-		if ForProxy(st, row) != nil {
+		if agentstatus.AgentOf(st, row) != nil {
 			q.Proxies = append(q.Proxies, row.GetId())
 		}
 	}
 	return q
-}
-
-// ForProxy returns a proxy's agent, or nil. A proxy of another fleet can claim the same ID, and that
-// fleet's viewers must not see the agent.
-func ForProxy(st *fsm.State, row *fsmpb.Proxy) *fsmpb.Agent {
-	if agent, ok := st.Access().Agent(row.GetTenant(), row.GetId()); ok && agent.GetFleet() == row.GetFleet() {
-		return agent
-	}
-	return nil
 }
 
 // AgentJSON converts an agent and its latest report for a response. It returns nil for a nil row.

@@ -1,68 +1,63 @@
 package diagnose
 
 import (
-	"cmp"
+	"fmt"
+	"maps"
 	"slices"
-	"time"
 
-	"github.com/org/envoy-control-plane/api/internal/agents"
-	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/api/internal/rest"
+	"github.com/org/envoy-control-plane/api/internal/sitelist"
+	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/departure"
+	"github.com/org/envoy-control-plane/internal/diagnosis"
 )
 
-// A proxy without an agent does not say whether it has crashed or was removed, and its record stays for
-// days. These rules keep redeployments and scale-downs from being a problem for that long.
-const (
-	// replacementOverlap is how long a proxy may keep running after its replacement has connected.
-	replacementOverlap = 5 * time.Minute
-	// scaledDownAfter is how long a departure is a problem. It leaves time for an alert or a cron job.
-	scaledDownAfter = 15 * time.Minute
-)
+// checkDepartures lists a fleet's lost zones, and returns its other disconnected proxies that are worth
+// listing. Those of a scale-down are a note, and only if no proxy is missing.
+func (t *tenantCheckup) checkDepartures(fleet string) proxyGroup {
+	if _, exists := t.st.Fleet(t.tenant, fleet); !exists || t.proxiesGone(fleet) {
+		return proxyGroup{}
+	}
+	byVerdict := map[departure.Verdict][]*fsmpb.Proxy{}
+	f := departure.Fleet{State: t.st, Tenant: t.tenant, Name: fleet, Now: t.now, EnvoyDown: t.envoyDown}
+	for _, d := range f.Departures() {
+		byVerdict[d.Verdict] = append(byVerdict[d.Verdict], d.Proxy)
+	}
+	t.addLostZones(fleet, byVerdict[departure.InLostZone])
+	group := proxyGroup{fleet: fleet, code: diagnosis.ProxiesLost, rows: byVerdict[departure.Missing]}
+	if len(group.rows) == 0 && len(byVerdict[departure.InLostZone]) == 0 {
+		group.rows = byVerdict[departure.ScaledDown]
+		group.isNote = true
+	}
+	return group
+}
 
-// missingProxies returns those of a fleet's disconnected proxies that are worth listing. scaledDown is
-// set if none of them is expected to return.
-func (t *tenantCheckup) missingProxies(fleet string, departed []*fsmpb.Proxy) (missing []*fsmpb.Proxy, scaledDown bool) {
-	departed = t.withoutReplaced(fleet, departed)
-	for _, row := range departed {
-		if t.shouldReturn(row) {
-			missing = append(missing, row)
+// addLostZones lists one problem for each zone of the given proxies.
+func (t *tenantCheckup) addLostZones(fleet string, rows []*fsmpb.Proxy) {
+	counts := map[string]int{}
+	emptySince := map[string]int64{}
+	for _, row := range rows {
+		zone := row.GetLocality().GetZone()
+		counts[zone]++
+		emptySince[zone] = max(emptySince[zone], row.GetChangedAt())
+	}
+	for _, zone := range slices.Sorted(maps.Keys(counts)) {
+		missing := fmt.Sprintf("%d proxies are", counts[zone])
+		if counts[zone] == 1 {
+			missing = "1 proxy is"
 		}
+		cause := fmt.Sprintf("zone %s has had no connected proxy since %s, and %s missing; restore the zone, or retire it if it was shut down on purpose",
+			zone, rest.FormatTime(emptySince[zone]), missing)
+		t.Add(diagnosis.ProxiesLost, diagnosis.Fleet(t.tenant, fleet), cause, t.ecpctl("proxies", "delete", "--fleet", fleet, "--zone", zone))
 	}
-	if len(missing) == 0 {
-		return departed, true
-	}
-	return missing, false
 }
 
-func (t *tenantCheckup) shouldReturn(row *fsmpb.Proxy) bool {
-	// Such a proxy probably still runs, with an outdated configuration.
-	lockedOut := row.GetDismissed() || fsm.ExpiresSoon(row.GetCredential(), time.Unix(0, row.GetChangedAt()))
-	return lockedOut || agents.ForProxy(t.st, row) != nil || t.age(row.GetChangedAt()) < scaledDownAfter
+// proxiesGone reports whether a fleet has lost all its proxies, which addSites lists.
+func (t *tenantCheckup) proxiesGone(fleet string) bool {
+	return !sitelist.ProxiesGoneSince(t.st, t.tenant, fleet, t.now).IsZero()
 }
 
-// withoutReplaced lets each new proxy of a fleet replace one departed proxy that has no agent.
-func (t *tenantCheckup) withoutReplaced(fleet string, departed []*fsmpb.Proxy) (left []*fsmpb.Proxy) {
-	var arrivals []int64
-	for row := range t.st.ProxiesOf(t.tenant, fleet) {
-		arrivals = append(arrivals, row.GetFirstSeen())
-	}
-	slices.Sort(arrivals)
-	// The latest come first, so that an old scale-down does not use up the arrivals of a redeployment.
-	slices.SortFunc(departed, func(a, b *fsmpb.Proxy) int { return cmp.Compare(replaceableFrom(b), replaceableFrom(a)) })
-	for _, row := range departed {
-		last := len(arrivals) - 1
-		hasSuccessor := last >= 0 && arrivals[last] >= replaceableFrom(row)
-		if hasSuccessor && agents.ForProxy(t.st, row) == nil {
-			arrivals = arrivals[:last]
-		} else {
-			left = append(left, row)
-		}
-	}
-	return left
-}
-
-// replaceableFrom returns the earliest log time at which a departed proxy's replacement can have
-// connected. Proxies that were started together do not replace each other.
-func replaceableFrom(row *fsmpb.Proxy) int64 {
-	return max(row.GetFirstSeen()+int64(reconnectGrace), row.GetChangedAt()-int64(replacementOverlap))
+func (k *checkup) envoyDown(agent *fsmpb.Agent) bool {
+	return k.agents.State(k.st, agent, k.now) == wire.AgentEnvoyDown
 }

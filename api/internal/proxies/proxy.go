@@ -125,7 +125,7 @@ func (s *Service) ProxyJSON(
 		Streams: []wire.Stream{}, DuplicateID: HasDuplicateID(live), Status: statusJSON(row),
 		Build: row.GetBuild(), Labels: rest.LabelsJSON(row.GetLabels()), Types: map[string]wire.TypeStatus{},
 		FirstSeen: rest.Time(row.GetFirstSeen()), ChangedAt: rest.Time(row.GetChangedAt()),
-		CertificateExpiry: rest.Time(certificate.GetNotAfter()), Agent: agents.AgentJSON(c, st, agents.ForProxy(st, row), agentReports),
+		CertificateExpiry: rest.Time(certificate.GetNotAfter()), Agent: agents.AgentJSON(c, st, agentstatus.AgentOf(st, row), agentReports),
 	}
 	if l := row.GetLocality(); l.GetRegion()+l.GetZone()+l.GetSubZone() != "" {
 		out.Locality = &wire.Locality{Region: l.GetRegion(), Zone: l.GetZone(), SubZone: l.GetSubZone()}

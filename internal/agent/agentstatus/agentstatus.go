@@ -136,3 +136,12 @@ func (r Reports) Certificate(p *fsmpb.Proxy) *fsmpb.Certificate {
 	}
 	return &fsmpb.Certificate{NotBefore: renewed - (used.NotAfter - used.NotBefore), NotAfter: renewed}
 }
+
+// AgentOf returns a proxy's agent, or nil. A proxy of another fleet can claim the same ID, and that
+// fleet's viewers must not see the agent.
+func AgentOf(st *fsm.State, row *fsmpb.Proxy) *fsmpb.Agent {
+	if agent, ok := st.Access().Agent(row.GetTenant(), row.GetId()); ok && agent.GetFleet() == row.GetFleet() {
+		return agent
+	}
+	return nil
+}
