@@ -37,6 +37,8 @@ func (s *Server) Answer(ctx context.Context, q *fsmpb.Query) (*fsmpb.Answer, err
 		return &fsmpb.Answer{Answer: &fsmpb.Answer_Retry{Retry: s.retry(q.Retry)}}, nil
 	case *fsmpb.Query_Stranded:
 		return &fsmpb.Answer{Answer: &fsmpb.Answer_Stranded{Stranded: s.answerStranded(q.Stranded)}}, nil
+	case *fsmpb.Query_Overdue:
+		return &fsmpb.Answer{Answer: &fsmpb.Answer_Overdue{Overdue: s.answerOverdue(q.Overdue)}}, nil
 	case *fsmpb.Query_Standby:
 		s.setStandby(q.Standby)
 		return &fsmpb.Answer{}, nil
@@ -86,6 +88,7 @@ func (st *stream) reportLocked(now time.Time) *fsmpb.StreamReport {
 		NodeStart: st.server.reporter.nodeStart(), Number: st.session.Number,
 		Peer: st.peer, Protocol: st.session.Protocol.String(), Since: st.session.Since.UnixNano(),
 		Revision: at.Revision(), WaitingFor: at.WaitingFor(), Sync: at.Sync(0).State, Types: st.session.Types(),
+		Overdue: overdueOf(at),
 	}
 }
 

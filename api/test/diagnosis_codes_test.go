@@ -142,6 +142,10 @@ var problemCases = map[diagnosis.Code]problemCase{
 	diagnosis.NoProxies: {"note", "sites --fleet edge", func(x *installation) {
 		x.change(web, rawSites("shop"))
 	}},
+	diagnosis.ProxiesLagging: {"warning", "proxies get p", func(x *installation) {
+		x.connectProxy()
+		x.reportOverdue(fsmpb.ProxySync_PENDING, "p")
+	}},
 	diagnosis.ProxiesLost: {"critical", "proxies list --fleet edge", func(x *installation) {
 		x.connectProxy()
 		report(x.t, x.ledger, 2, &fsmpb.ProxyReport{Tenant: "default", Id: "p", Stream: 1, Report: &fsmpb.ProxyReport_Disconnected_{

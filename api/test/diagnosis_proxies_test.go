@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
@@ -35,7 +37,7 @@ func (p *population) arrive(prefix string, count int, zone, build string) (ids [
 		id := fmt.Sprintf("%s-%02d", prefix, i)
 		ids = append(ids, id)
 		p.streams[id] = p.batch + 1
-		about := &fsmpb.ProxyReport_Connected{Fleet: "edge", Build: build, Locality: &fsmpb.Locality{Zone: zone}}
+		about := &fsmpb.ProxyReport_Connected{Fleet: "edge", Protocol: "delta", Build: build, Locality: &fsmpb.Locality{Zone: zone}}
 		p.report(&fsmpb.ProxyReport{Id: id, Report: &fsmpb.ProxyReport_Connected_{Connected: about}})
 	}
 	return ids
@@ -73,4 +75,53 @@ func TestProblemsOfLostZone(t *testing.T) {
 		}
 		p.get(problemsPath).lists()
 	})
+}
+
+// reportOverdue makes the node n1 report that these proxies owe an ACK for clusters. The node n2 has an
+// older version.
+func (r *rig) reportOverdue(sync fsmpb.ProxySync_State, ids ...string) {
+	overdue := &fsmpb.OverdueAnswer{}
+	streams := &fsmpb.StreamsAnswer{}
+	for _, id := range ids {
+		overdue.Proxies = append(overdue.Proxies, &fsmpb.ProxyKey{Tenant: "default", Id: id})
+		row, _ := r.ledger.state().Proxy("default", id)
+		stream := row.GetStreams()[0]
+		streams.Streams = append(streams.Streams, &fsmpb.StreamReport{
+			Proxy: id, NodeStart: stream.GetNodeStart(), Number: stream.GetNumber(), Peer: stream.GetPeer(), Sync: sync,
+			Overdue: &fsmpb.Overdue{TypeUrl: fsm.TypeCluster, OwedMs: 90_400},
+		})
+	}
+	r.node.set(func(n *node) {
+		n.gather = func(q *fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
+			if q.GetOverdue() == nil {
+				return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Streams{Streams: streams}}}, nil
+			}
+			older := map[string]error{"n2": fsm.Refusal(fsm.CodeInvalid, "unknown query")}
+			return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Overdue{Overdue: overdue}}}, older
+		}
+	})
+}
+
+func TestProblemsOfSilentProxies(t *testing.T) {
+	t.Parallel()
+	const lagging, unchecked = "warning ProxiesLagging edge", "note NotChecked cluster"
+	const detail = "it has not acknowledged its cluster update for 1m30s"
+	p := newPopulation(t)
+	ids := p.arrive("p", 3, "", "")
+	p.reportOverdue(fsmpb.ProxySync_PENDING)
+	contains(t, p.get(problemsPath).lists(unchecked), "n2")
+
+	p.reportOverdue(fsmpb.ProxySync_PENDING, ids[1:]...)
+	contains(t, p.get(problemsPath).lists(lagging, unchecked),
+		"proxy p-01 (and 1 more): "+detail, "ecpctl proxies --fleet edge --status pending")
+	for id, want := range map[string]bool{"p-00": false, "p-01": true} {
+		got := decoded[wire.Proxy](p.get("/api/v1/tenants/default/proxies/"+id), 200).Problem
+		if (got != nil) != want || want && got.Detail != detail {
+			t.Errorf("%s has the problem %+v", id, got)
+		}
+	}
+
+	// A proxy that owes only an ACK for endpoints is synced, so the list of pending proxies omits it.
+	p.reportOverdue(fsmpb.ProxySync_SYNCED, ids[1:]...)
+	contains(t, p.get(problemsPath).lists(lagging, unchecked), "ecpctl proxies get p-01")
 }

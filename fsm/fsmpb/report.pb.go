@@ -73,7 +73,7 @@ func (x ProxySync_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ProxySync_State.Descriptor instead.
 func (ProxySync_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{16, 0}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{19, 0}
 }
 
 type ResourceConfig_Status int32
@@ -137,7 +137,7 @@ func (x ResourceConfig_Status) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ResourceConfig_Status.Descriptor instead.
 func (ResourceConfig_Status) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{27, 0}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{30, 0}
 }
 
 type BackupReport_State int32
@@ -189,7 +189,7 @@ func (x BackupReport_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use BackupReport_State.Descriptor instead.
 func (BackupReport_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{38, 0}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{41, 0}
 }
 
 type Query struct {
@@ -210,6 +210,7 @@ type Query struct {
 	//	*Query_Keys
 	//	*Query_Probe
 	//	*Query_Tenant
+	//	*Query_Overdue
 	Query         isQuery_Query `protobuf_oneof:"query"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -378,6 +379,15 @@ func (x *Query) GetTenant() *TenantQuery {
 	return nil
 }
 
+func (x *Query) GetOverdue() *OverdueQuery {
+	if x != nil {
+		if x, ok := x.Query.(*Query_Overdue); ok {
+			return x.Overdue
+		}
+	}
+	return nil
+}
+
 type isQuery_Query interface {
 	isQuery_Query()
 }
@@ -439,6 +449,10 @@ type Query_Tenant struct {
 	Tenant *TenantQuery `protobuf:"bytes,14,opt,name=tenant,proto3,oneof"`
 }
 
+type Query_Overdue struct {
+	Overdue *OverdueQuery `protobuf:"bytes,40,opt,name=overdue,proto3,oneof"`
+}
+
 func (*Query_Streams) isQuery_Query() {}
 
 func (*Query_Fleet) isQuery_Query() {}
@@ -467,6 +481,8 @@ func (*Query_Probe) isQuery_Query() {}
 
 func (*Query_Tenant) isQuery_Query() {}
 
+func (*Query_Overdue) isQuery_Query() {}
+
 type Answer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Filled in by the asking node.
@@ -486,6 +502,7 @@ type Answer struct {
 	//	*Answer_Keys
 	//	*Answer_Probe
 	//	*Answer_Tenant
+	//	*Answer_Overdue
 	Answer        isAnswer_Answer `protobuf_oneof:"answer"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -652,6 +669,15 @@ func (x *Answer) GetTenant() *TenantAnswer {
 	return nil
 }
 
+func (x *Answer) GetOverdue() *OverdueAnswer {
+	if x != nil {
+		if x, ok := x.Answer.(*Answer_Overdue); ok {
+			return x.Overdue
+		}
+	}
+	return nil
+}
+
 type isAnswer_Answer interface {
 	isAnswer_Answer()
 }
@@ -709,6 +735,10 @@ type Answer_Tenant struct {
 	Tenant *TenantAnswer `protobuf:"bytes,14,opt,name=tenant,proto3,oneof"`
 }
 
+type Answer_Overdue struct {
+	Overdue *OverdueAnswer `protobuf:"bytes,40,opt,name=overdue,proto3,oneof"`
+}
+
 func (*Answer_Streams) isAnswer_Answer() {}
 
 func (*Answer_Fleet) isAnswer_Answer() {}
@@ -734,6 +764,8 @@ func (*Answer_Keys) isAnswer_Answer() {}
 func (*Answer_Probe) isAnswer_Answer() {}
 
 func (*Answer_Tenant) isAnswer_Answer() {}
+
+func (*Answer_Overdue) isAnswer_Answer() {}
 
 // KeysQuery asks which keys a node has loaded.
 type KeysQuery struct {
@@ -1232,7 +1264,9 @@ type StreamReport struct {
 	// What the stream waits for during a change; otherwise empty.
 	WaitingFor string `protobuf:"bytes,11,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
 	// How far it is with the fleet's newest revision.
-	Sync          ProxySync_State `protobuf:"varint,12,opt,name=sync,proto3,enum=ecp.fsm.v1.ProxySync_State" json:"sync,omitempty"`
+	Sync ProxySync_State `protobuf:"varint,12,opt,name=sync,proto3,enum=ecp.fsm.v1.ProxySync_State" json:"sync,omitempty"`
+	// Absent unless the stream has owed an ACK or NACK for too long.
+	Overdue       *Overdue `protobuf:"bytes,40,opt,name=overdue,proto3" json:"overdue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1351,6 +1385,158 @@ func (x *StreamReport) GetSync() ProxySync_State {
 	return ProxySync_STATE_UNSPECIFIED
 }
 
+func (x *StreamReport) GetOverdue() *Overdue {
+	if x != nil {
+		return x.Overdue
+	}
+	return nil
+}
+
+// Overdue is the ACK or NACK that a stream has owed the longest.
+type Overdue struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	TypeUrl string                 `protobuf:"bytes,1,opt,name=type_url,json=typeUrl,proto3" json:"type_url,omitempty"`
+	// A duration, because the nodes' clocks may differ.
+	OwedMs        int64 `protobuf:"varint,2,opt,name=owed_ms,json=owedMs,proto3" json:"owed_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Overdue) Reset() {
+	*x = Overdue{}
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Overdue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Overdue) ProtoMessage() {}
+
+func (x *Overdue) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Overdue.ProtoReflect.Descriptor instead.
+func (*Overdue) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Overdue) GetTypeUrl() string {
+	if x != nil {
+		return x.TypeUrl
+	}
+	return ""
+}
+
+func (x *Overdue) GetOwedMs() int64 {
+	if x != nil {
+		return x.OwedMs
+	}
+	return 0
+}
+
+// OverdueQuery asks for the proxies with a stream whose StreamReport has overdue.
+type OverdueQuery struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty: of all tenants.
+	Tenant        string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OverdueQuery) Reset() {
+	*x = OverdueQuery{}
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OverdueQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OverdueQuery) ProtoMessage() {}
+
+func (x *OverdueQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OverdueQuery.ProtoReflect.Descriptor instead.
+func (*OverdueQuery) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *OverdueQuery) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+type OverdueAnswer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One entry for each such stream.
+	Proxies       []*ProxyKey `protobuf:"bytes,1,rep,name=proxies,proto3" json:"proxies,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OverdueAnswer) Reset() {
+	*x = OverdueAnswer{}
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OverdueAnswer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OverdueAnswer) ProtoMessage() {}
+
+func (x *OverdueAnswer) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OverdueAnswer.ProtoReflect.Descriptor instead.
+func (*OverdueAnswer) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *OverdueAnswer) GetProxies() []*ProxyKey {
+	if x != nil {
+		return x.Proxies
+	}
+	return nil
+}
+
 type TypeReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	TypeUrl       string                 `protobuf:"bytes,1,opt,name=type_url,json=typeUrl,proto3" json:"type_url,omitempty"`
@@ -1372,7 +1558,7 @@ type TypeReport struct {
 
 func (x *TypeReport) Reset() {
 	*x = TypeReport{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[10]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1384,7 +1570,7 @@ func (x *TypeReport) String() string {
 func (*TypeReport) ProtoMessage() {}
 
 func (x *TypeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[10]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1397,7 +1583,7 @@ func (x *TypeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TypeReport.ProtoReflect.Descriptor instead.
 func (*TypeReport) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{10}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TypeReport) GetTypeUrl() string {
@@ -1501,7 +1687,7 @@ type FleetQuery struct {
 
 func (x *FleetQuery) Reset() {
 	*x = FleetQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[11]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1513,7 +1699,7 @@ func (x *FleetQuery) String() string {
 func (*FleetQuery) ProtoMessage() {}
 
 func (x *FleetQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[11]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1526,7 +1712,7 @@ func (x *FleetQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetQuery.ProtoReflect.Descriptor instead.
 func (*FleetQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{11}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FleetQuery) GetTenant() string {
@@ -1575,7 +1761,7 @@ type FleetAnswer struct {
 
 func (x *FleetAnswer) Reset() {
 	*x = FleetAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[12]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1587,7 +1773,7 @@ func (x *FleetAnswer) String() string {
 func (*FleetAnswer) ProtoMessage() {}
 
 func (x *FleetAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[12]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1600,7 +1786,7 @@ func (x *FleetAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetAnswer.ProtoReflect.Descriptor instead.
 func (*FleetAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{12}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FleetAnswer) GetProxies() []*ProxySync {
@@ -1630,7 +1816,7 @@ type OmittedProxies struct {
 
 func (x *OmittedProxies) Reset() {
 	*x = OmittedProxies{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[13]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1642,7 +1828,7 @@ func (x *OmittedProxies) String() string {
 func (*OmittedProxies) ProtoMessage() {}
 
 func (x *OmittedProxies) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[13]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1655,7 +1841,7 @@ func (x *OmittedProxies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OmittedProxies.ProtoReflect.Descriptor instead.
 func (*OmittedProxies) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{13}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *OmittedProxies) GetRevision() uint64 {
@@ -1693,7 +1879,7 @@ type TenantQuery struct {
 
 func (x *TenantQuery) Reset() {
 	*x = TenantQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[14]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1705,7 +1891,7 @@ func (x *TenantQuery) String() string {
 func (*TenantQuery) ProtoMessage() {}
 
 func (x *TenantQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[14]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1718,7 +1904,7 @@ func (x *TenantQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantQuery.ProtoReflect.Descriptor instead.
 func (*TenantQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{14}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TenantQuery) GetTenant() string {
@@ -1752,7 +1938,7 @@ type TenantAnswer struct {
 
 func (x *TenantAnswer) Reset() {
 	*x = TenantAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[15]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1764,7 +1950,7 @@ func (x *TenantAnswer) String() string {
 func (*TenantAnswer) ProtoMessage() {}
 
 func (x *TenantAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[15]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1777,7 +1963,7 @@ func (x *TenantAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantAnswer.ProtoReflect.Descriptor instead.
 func (*TenantAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{15}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TenantAnswer) GetFleets() map[string]*FleetAnswer {
@@ -1810,7 +1996,7 @@ type ProxySync struct {
 
 func (x *ProxySync) Reset() {
 	*x = ProxySync{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[16]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1822,7 +2008,7 @@ func (x *ProxySync) String() string {
 func (*ProxySync) ProtoMessage() {}
 
 func (x *ProxySync) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[16]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1835,7 +2021,7 @@ func (x *ProxySync) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxySync.ProtoReflect.Descriptor instead.
 func (*ProxySync) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{16}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ProxySync) GetProxy() string {
@@ -1915,7 +2101,7 @@ type ProgressQuery struct {
 
 func (x *ProgressQuery) Reset() {
 	*x = ProgressQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[17]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1927,7 +2113,7 @@ func (x *ProgressQuery) String() string {
 func (*ProgressQuery) ProtoMessage() {}
 
 func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[17]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2126,7 @@ func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
 func (*ProgressQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{17}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ProgressQuery) GetTenant() string {
@@ -1988,7 +2174,7 @@ type ProgressAnswer struct {
 
 func (x *ProgressAnswer) Reset() {
 	*x = ProgressAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[18]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2000,7 +2186,7 @@ func (x *ProgressAnswer) String() string {
 func (*ProgressAnswer) ProtoMessage() {}
 
 func (x *ProgressAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[18]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2013,7 +2199,7 @@ func (x *ProgressAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressAnswer.ProtoReflect.Descriptor instead.
 func (*ProgressAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{18}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ProgressAnswer) GetWaited() bool {
@@ -2042,7 +2228,7 @@ type RolloutQuery struct {
 
 func (x *RolloutQuery) Reset() {
 	*x = RolloutQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[19]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2054,7 +2240,7 @@ func (x *RolloutQuery) String() string {
 func (*RolloutQuery) ProtoMessage() {}
 
 func (x *RolloutQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[19]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2067,7 +2253,7 @@ func (x *RolloutQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutQuery.ProtoReflect.Descriptor instead.
 func (*RolloutQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{19}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RolloutQuery) GetTenant() string {
@@ -2140,7 +2326,7 @@ type RolloutAnswer struct {
 
 func (x *RolloutAnswer) Reset() {
 	*x = RolloutAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[20]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2152,7 +2338,7 @@ func (x *RolloutAnswer) String() string {
 func (*RolloutAnswer) ProtoMessage() {}
 
 func (x *RolloutAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[20]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2165,7 +2351,7 @@ func (x *RolloutAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutAnswer.ProtoReflect.Descriptor instead.
 func (*RolloutAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{20}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RolloutAnswer) GetProxies() uint32 {
@@ -2235,7 +2421,7 @@ type Served struct {
 
 func (x *Served) Reset() {
 	*x = Served{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[21]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2247,7 +2433,7 @@ func (x *Served) String() string {
 func (*Served) ProtoMessage() {}
 
 func (x *Served) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[21]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2260,7 +2446,7 @@ func (x *Served) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Served.ProtoReflect.Descriptor instead.
 func (*Served) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{21}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Served) GetNow() *Traffic {
@@ -2293,7 +2479,7 @@ type Traffic struct {
 
 func (x *Traffic) Reset() {
 	*x = Traffic{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2305,7 +2491,7 @@ func (x *Traffic) String() string {
 func (*Traffic) ProtoMessage() {}
 
 func (x *Traffic) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2318,7 +2504,7 @@ func (x *Traffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Traffic.ProtoReflect.Descriptor instead.
 func (*Traffic) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{22}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Traffic) GetRequests() float64 {
@@ -2363,7 +2549,7 @@ type ConfigQuery struct {
 
 func (x *ConfigQuery) Reset() {
 	*x = ConfigQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2375,7 +2561,7 @@ func (x *ConfigQuery) String() string {
 func (*ConfigQuery) ProtoMessage() {}
 
 func (x *ConfigQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2388,7 +2574,7 @@ func (x *ConfigQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigQuery.ProtoReflect.Descriptor instead.
 func (*ConfigQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{23}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ConfigQuery) GetTenant() string {
@@ -2423,7 +2609,7 @@ type ConfigAnswer struct {
 
 func (x *ConfigAnswer) Reset() {
 	*x = ConfigAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2435,7 +2621,7 @@ func (x *ConfigAnswer) String() string {
 func (*ConfigAnswer) ProtoMessage() {}
 
 func (x *ConfigAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2448,7 +2634,7 @@ func (x *ConfigAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigAnswer.ProtoReflect.Descriptor instead.
 func (*ConfigAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{24}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ConfigAnswer) GetStreams() []*StreamConfig {
@@ -2475,7 +2661,7 @@ type StreamConfig struct {
 
 func (x *StreamConfig) Reset() {
 	*x = StreamConfig{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2487,7 +2673,7 @@ func (x *StreamConfig) String() string {
 func (*StreamConfig) ProtoMessage() {}
 
 func (x *StreamConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2500,7 +2686,7 @@ func (x *StreamConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamConfig.ProtoReflect.Descriptor instead.
 func (*StreamConfig) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{25}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StreamConfig) GetStream() *StreamReport {
@@ -2534,7 +2720,7 @@ type TypeConfig struct {
 
 func (x *TypeConfig) Reset() {
 	*x = TypeConfig{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2546,7 +2732,7 @@ func (x *TypeConfig) String() string {
 func (*TypeConfig) ProtoMessage() {}
 
 func (x *TypeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2559,7 +2745,7 @@ func (x *TypeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TypeConfig.ProtoReflect.Descriptor instead.
 func (*TypeConfig) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{26}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TypeConfig) GetTypeUrl() string {
@@ -2631,7 +2817,7 @@ type ResourceConfig struct {
 
 func (x *ResourceConfig) Reset() {
 	*x = ResourceConfig{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2643,7 +2829,7 @@ func (x *ResourceConfig) String() string {
 func (*ResourceConfig) ProtoMessage() {}
 
 func (x *ResourceConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2656,7 +2842,7 @@ func (x *ResourceConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResourceConfig.ProtoReflect.Descriptor instead.
 func (*ResourceConfig) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{27}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ResourceConfig) GetName() string {
@@ -2714,7 +2900,7 @@ type RetryQuery struct {
 
 func (x *RetryQuery) Reset() {
 	*x = RetryQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2726,7 +2912,7 @@ func (x *RetryQuery) String() string {
 func (*RetryQuery) ProtoMessage() {}
 
 func (x *RetryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2739,7 +2925,7 @@ func (x *RetryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryQuery.ProtoReflect.Descriptor instead.
 func (*RetryQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{28}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RetryQuery) GetTenant() string {
@@ -2773,7 +2959,7 @@ type RetryAnswer struct {
 
 func (x *RetryAnswer) Reset() {
 	*x = RetryAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2785,7 +2971,7 @@ func (x *RetryAnswer) String() string {
 func (*RetryAnswer) ProtoMessage() {}
 
 func (x *RetryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2798,7 +2984,7 @@ func (x *RetryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryAnswer.ProtoReflect.Descriptor instead.
 func (*RetryAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{29}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RetryAnswer) GetRetried() uint32 {
@@ -2824,7 +3010,7 @@ type AskedQuery struct {
 
 func (x *AskedQuery) Reset() {
 	*x = AskedQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2836,7 +3022,7 @@ func (x *AskedQuery) String() string {
 func (*AskedQuery) ProtoMessage() {}
 
 func (x *AskedQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2849,7 +3035,7 @@ func (x *AskedQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskedQuery.ProtoReflect.Descriptor instead.
 func (*AskedQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{30}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AskedQuery) GetTenant() string {
@@ -2894,7 +3080,7 @@ type AskedAnswer struct {
 
 func (x *AskedAnswer) Reset() {
 	*x = AskedAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2906,7 +3092,7 @@ func (x *AskedAnswer) String() string {
 func (*AskedAnswer) ProtoMessage() {}
 
 func (x *AskedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2919,7 +3105,7 @@ func (x *AskedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskedAnswer.ProtoReflect.Descriptor instead.
 func (*AskedAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{31}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AskedAnswer) GetAsked() []uint32 {
@@ -2953,7 +3139,7 @@ type StrandedQuery struct {
 
 func (x *StrandedQuery) Reset() {
 	*x = StrandedQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2965,7 +3151,7 @@ func (x *StrandedQuery) String() string {
 func (*StrandedQuery) ProtoMessage() {}
 
 func (x *StrandedQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2978,7 +3164,7 @@ func (x *StrandedQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrandedQuery.ProtoReflect.Descriptor instead.
 func (*StrandedQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{32}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *StrandedQuery) GetAddresses() []string {
@@ -2999,7 +3185,7 @@ type StrandedAnswer struct {
 
 func (x *StrandedAnswer) Reset() {
 	*x = StrandedAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3011,7 +3197,7 @@ func (x *StrandedAnswer) String() string {
 func (*StrandedAnswer) ProtoMessage() {}
 
 func (x *StrandedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3024,7 +3210,7 @@ func (x *StrandedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrandedAnswer.ProtoReflect.Descriptor instead.
 func (*StrandedAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{33}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *StrandedAnswer) GetProxies() uint32 {
@@ -3053,7 +3239,7 @@ type SourceQuery struct {
 
 func (x *SourceQuery) Reset() {
 	*x = SourceQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3065,7 +3251,7 @@ func (x *SourceQuery) String() string {
 func (*SourceQuery) ProtoMessage() {}
 
 func (x *SourceQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3078,7 +3264,7 @@ func (x *SourceQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceQuery.ProtoReflect.Descriptor instead.
 func (*SourceQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SourceQuery) GetTenant() string {
@@ -3111,7 +3297,7 @@ type SourceAnswer struct {
 
 func (x *SourceAnswer) Reset() {
 	*x = SourceAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3123,7 +3309,7 @@ func (x *SourceAnswer) String() string {
 func (*SourceAnswer) ProtoMessage() {}
 
 func (x *SourceAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3136,7 +3322,7 @@ func (x *SourceAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceAnswer.ProtoReflect.Descriptor instead.
 func (*SourceAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SourceAnswer) GetLeads() bool {
@@ -3197,7 +3383,7 @@ type ClusterReport struct {
 
 func (x *ClusterReport) Reset() {
 	*x = ClusterReport{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3209,7 +3395,7 @@ func (x *ClusterReport) String() string {
 func (*ClusterReport) ProtoMessage() {}
 
 func (x *ClusterReport) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3222,7 +3408,7 @@ func (x *ClusterReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterReport.ProtoReflect.Descriptor instead.
 func (*ClusterReport) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ClusterReport) GetClusterId() string {
@@ -3307,7 +3493,7 @@ type ArchiveReport struct {
 
 func (x *ArchiveReport) Reset() {
 	*x = ArchiveReport{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3319,7 +3505,7 @@ func (x *ArchiveReport) String() string {
 func (*ArchiveReport) ProtoMessage() {}
 
 func (x *ArchiveReport) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3332,7 +3518,7 @@ func (x *ArchiveReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveReport.ProtoReflect.Descriptor instead.
 func (*ArchiveReport) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{37}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ArchiveReport) GetReason() string {
@@ -3390,7 +3576,7 @@ type BackupReport struct {
 
 func (x *BackupReport) Reset() {
 	*x = BackupReport{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3402,7 +3588,7 @@ func (x *BackupReport) String() string {
 func (*BackupReport) ProtoMessage() {}
 
 func (x *BackupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3415,7 +3601,7 @@ func (x *BackupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupReport.ProtoReflect.Descriptor instead.
 func (*BackupReport) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *BackupReport) GetState() BackupReport_State {
@@ -3508,7 +3694,7 @@ type NodeReport struct {
 
 func (x *NodeReport) Reset() {
 	*x = NodeReport{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3520,7 +3706,7 @@ func (x *NodeReport) String() string {
 func (*NodeReport) ProtoMessage() {}
 
 func (x *NodeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3533,7 +3719,7 @@ func (x *NodeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeReport.ProtoReflect.Descriptor instead.
 func (*NodeReport) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *NodeReport) GetId() string {
@@ -3667,7 +3853,7 @@ var File_fsm_fsmpb_report_proto protoreflect.FileDescriptor
 const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\n" +
 	"\x16fsm/fsmpb/report.proto\x12\n" +
-	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x17fsm/fsmpb/command.proto\x1a\x15fsm/fsmpb/state.proto\"\xc5\x05\n" +
+	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x17fsm/fsmpb/command.proto\x1a\x15fsm/fsmpb/state.proto\"\xfb\x05\n" +
 	"\x05Query\x124\n" +
 	"\astreams\x18\x01 \x01(\v2\x18.ecp.fsm.v1.StreamsQueryH\x00R\astreams\x12.\n" +
 	"\x05fleet\x18\x02 \x01(\v2\x16.ecp.fsm.v1.FleetQueryH\x00R\x05fleet\x121\n" +
@@ -3683,8 +3869,9 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\astandby\x18\v \x01(\v2\x18.ecp.fsm.v1.StandbyQueryH\x00R\astandby\x12+\n" +
 	"\x04keys\x18\f \x01(\v2\x15.ecp.fsm.v1.KeysQueryH\x00R\x04keys\x12\x16\n" +
 	"\x05probe\x18\r \x01(\fH\x00R\x05probe\x121\n" +
-	"\x06tenant\x18\x0e \x01(\v2\x17.ecp.fsm.v1.TenantQueryH\x00R\x06tenantB\a\n" +
-	"\x05query\"\xb1\x05\n" +
+	"\x06tenant\x18\x0e \x01(\v2\x17.ecp.fsm.v1.TenantQueryH\x00R\x06tenant\x124\n" +
+	"\aoverdue\x18( \x01(\v2\x18.ecp.fsm.v1.OverdueQueryH\x00R\aoverdueB\a\n" +
+	"\x05query\"\xe8\x05\n" +
 	"\x06Answer\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x125\n" +
 	"\astreams\x18\x02 \x01(\v2\x19.ecp.fsm.v1.StreamsAnswerH\x00R\astreams\x12/\n" +
@@ -3700,7 +3887,8 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\x06agents\x18\v \x01(\v2\x18.ecp.fsm.v1.AgentsAnswerH\x00R\x06agents\x12,\n" +
 	"\x04keys\x18\f \x01(\v2\x16.ecp.fsm.v1.KeysAnswerH\x00R\x04keys\x12\x16\n" +
 	"\x05probe\x18\r \x01(\fH\x00R\x05probe\x122\n" +
-	"\x06tenant\x18\x0e \x01(\v2\x18.ecp.fsm.v1.TenantAnswerH\x00R\x06tenantB\b\n" +
+	"\x06tenant\x18\x0e \x01(\v2\x18.ecp.fsm.v1.TenantAnswerH\x00R\x06tenant\x125\n" +
+	"\aoverdue\x18( \x01(\v2\x19.ecp.fsm.v1.OverdueAnswerH\x00R\aoverdueB\b\n" +
 	"\x06answer\"\x1d\n" +
 	"\tKeysQuery\x12\x10\n" +
 	"\x03all\x18\x01 \x01(\bR\x03all\"\xcf\x02\n" +
@@ -3739,7 +3927,7 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05since\x18\x05 \x01(\x03R\x05since\x12\x0e\n" +
-	"\x02at\x18\x06 \x01(\x03R\x02at\"\xeb\x02\n" +
+	"\x02at\x18\x06 \x01(\x03R\x02at\"\x9a\x03\n" +
 	"\fStreamReport\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05proxy\x18\x02 \x01(\tR\x05proxy\x12\x14\n" +
@@ -3755,7 +3943,15 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	" \x03(\v2\x16.ecp.fsm.v1.TypeReportR\x05types\x12\x1f\n" +
 	"\vwaiting_for\x18\v \x01(\tR\n" +
 	"waitingFor\x12/\n" +
-	"\x04sync\x18\f \x01(\x0e2\x1b.ecp.fsm.v1.ProxySync.StateR\x04sync\"\xf8\x02\n" +
+	"\x04sync\x18\f \x01(\x0e2\x1b.ecp.fsm.v1.ProxySync.StateR\x04sync\x12-\n" +
+	"\aoverdue\x18( \x01(\v2\x13.ecp.fsm.v1.OverdueR\aoverdue\"=\n" +
+	"\aOverdue\x12\x19\n" +
+	"\btype_url\x18\x01 \x01(\tR\atypeUrl\x12\x17\n" +
+	"\aowed_ms\x18\x02 \x01(\x03R\x06owedMs\"&\n" +
+	"\fOverdueQuery\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"?\n" +
+	"\rOverdueAnswer\x12.\n" +
+	"\aproxies\x18\x01 \x03(\v2\x14.ecp.fsm.v1.ProxyKeyR\aproxies\"\xf8\x02\n" +
 	"\n" +
 	"TypeReport\x12\x19\n" +
 	"\btype_url\x18\x01 \x01(\tR\atypeUrl\x12\x1a\n" +
@@ -3989,7 +4185,7 @@ func file_fsm_fsmpb_report_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_fsmpb_report_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_fsm_fsmpb_report_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_fsm_fsmpb_report_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_fsm_fsmpb_report_proto_goTypes = []any{
 	(ProxySync_State)(0),       // 0: ecp.fsm.v1.ProxySync.State
 	(ResourceConfig_Status)(0), // 1: ecp.fsm.v1.ResourceConfig.Status
@@ -4004,113 +4200,120 @@ var file_fsm_fsmpb_report_proto_goTypes = []any{
 	(*StreamsAnswer)(nil),      // 10: ecp.fsm.v1.StreamsAnswer
 	(*ProxyRefusal)(nil),       // 11: ecp.fsm.v1.ProxyRefusal
 	(*StreamReport)(nil),       // 12: ecp.fsm.v1.StreamReport
-	(*TypeReport)(nil),         // 13: ecp.fsm.v1.TypeReport
-	(*FleetQuery)(nil),         // 14: ecp.fsm.v1.FleetQuery
-	(*FleetAnswer)(nil),        // 15: ecp.fsm.v1.FleetAnswer
-	(*OmittedProxies)(nil),     // 16: ecp.fsm.v1.OmittedProxies
-	(*TenantQuery)(nil),        // 17: ecp.fsm.v1.TenantQuery
-	(*TenantAnswer)(nil),       // 18: ecp.fsm.v1.TenantAnswer
-	(*ProxySync)(nil),          // 19: ecp.fsm.v1.ProxySync
-	(*ProgressQuery)(nil),      // 20: ecp.fsm.v1.ProgressQuery
-	(*ProgressAnswer)(nil),     // 21: ecp.fsm.v1.ProgressAnswer
-	(*RolloutQuery)(nil),       // 22: ecp.fsm.v1.RolloutQuery
-	(*RolloutAnswer)(nil),      // 23: ecp.fsm.v1.RolloutAnswer
-	(*Served)(nil),             // 24: ecp.fsm.v1.Served
-	(*Traffic)(nil),            // 25: ecp.fsm.v1.Traffic
-	(*ConfigQuery)(nil),        // 26: ecp.fsm.v1.ConfigQuery
-	(*ConfigAnswer)(nil),       // 27: ecp.fsm.v1.ConfigAnswer
-	(*StreamConfig)(nil),       // 28: ecp.fsm.v1.StreamConfig
-	(*TypeConfig)(nil),         // 29: ecp.fsm.v1.TypeConfig
-	(*ResourceConfig)(nil),     // 30: ecp.fsm.v1.ResourceConfig
-	(*RetryQuery)(nil),         // 31: ecp.fsm.v1.RetryQuery
-	(*RetryAnswer)(nil),        // 32: ecp.fsm.v1.RetryAnswer
-	(*AskedQuery)(nil),         // 33: ecp.fsm.v1.AskedQuery
-	(*AskedAnswer)(nil),        // 34: ecp.fsm.v1.AskedAnswer
-	(*StrandedQuery)(nil),      // 35: ecp.fsm.v1.StrandedQuery
-	(*StrandedAnswer)(nil),     // 36: ecp.fsm.v1.StrandedAnswer
-	(*SourceQuery)(nil),        // 37: ecp.fsm.v1.SourceQuery
-	(*SourceAnswer)(nil),       // 38: ecp.fsm.v1.SourceAnswer
-	(*ClusterReport)(nil),      // 39: ecp.fsm.v1.ClusterReport
-	(*ArchiveReport)(nil),      // 40: ecp.fsm.v1.ArchiveReport
-	(*BackupReport)(nil),       // 41: ecp.fsm.v1.BackupReport
-	(*NodeReport)(nil),         // 42: ecp.fsm.v1.NodeReport
-	nil,                        // 43: ecp.fsm.v1.KeysAnswer.ProxyIssuersEntry
-	nil,                        // 44: ecp.fsm.v1.TenantAnswer.FleetsEntry
-	nil,                        // 45: ecp.fsm.v1.SourceAnswer.HeardEntry
-	nil,                        // 46: ecp.fsm.v1.SourceAnswer.FailuresEntry
-	(*AgentsQuery)(nil),        // 47: ecp.fsm.v1.AgentsQuery
-	(*StandbyQuery)(nil),       // 48: ecp.fsm.v1.StandbyQuery
-	(*AgentsAnswer)(nil),       // 49: ecp.fsm.v1.AgentsAnswer
-	(*ResourceKey)(nil),        // 50: ecp.fsm.v1.ResourceKey
-	(*ProxyKey)(nil),           // 51: ecp.fsm.v1.ProxyKey
-	(*SourceSpec)(nil),         // 52: ecp.fsm.v1.SourceSpec
-	(*FoundEndpoints)(nil),     // 53: ecp.fsm.v1.FoundEndpoints
+	(*Overdue)(nil),            // 13: ecp.fsm.v1.Overdue
+	(*OverdueQuery)(nil),       // 14: ecp.fsm.v1.OverdueQuery
+	(*OverdueAnswer)(nil),      // 15: ecp.fsm.v1.OverdueAnswer
+	(*TypeReport)(nil),         // 16: ecp.fsm.v1.TypeReport
+	(*FleetQuery)(nil),         // 17: ecp.fsm.v1.FleetQuery
+	(*FleetAnswer)(nil),        // 18: ecp.fsm.v1.FleetAnswer
+	(*OmittedProxies)(nil),     // 19: ecp.fsm.v1.OmittedProxies
+	(*TenantQuery)(nil),        // 20: ecp.fsm.v1.TenantQuery
+	(*TenantAnswer)(nil),       // 21: ecp.fsm.v1.TenantAnswer
+	(*ProxySync)(nil),          // 22: ecp.fsm.v1.ProxySync
+	(*ProgressQuery)(nil),      // 23: ecp.fsm.v1.ProgressQuery
+	(*ProgressAnswer)(nil),     // 24: ecp.fsm.v1.ProgressAnswer
+	(*RolloutQuery)(nil),       // 25: ecp.fsm.v1.RolloutQuery
+	(*RolloutAnswer)(nil),      // 26: ecp.fsm.v1.RolloutAnswer
+	(*Served)(nil),             // 27: ecp.fsm.v1.Served
+	(*Traffic)(nil),            // 28: ecp.fsm.v1.Traffic
+	(*ConfigQuery)(nil),        // 29: ecp.fsm.v1.ConfigQuery
+	(*ConfigAnswer)(nil),       // 30: ecp.fsm.v1.ConfigAnswer
+	(*StreamConfig)(nil),       // 31: ecp.fsm.v1.StreamConfig
+	(*TypeConfig)(nil),         // 32: ecp.fsm.v1.TypeConfig
+	(*ResourceConfig)(nil),     // 33: ecp.fsm.v1.ResourceConfig
+	(*RetryQuery)(nil),         // 34: ecp.fsm.v1.RetryQuery
+	(*RetryAnswer)(nil),        // 35: ecp.fsm.v1.RetryAnswer
+	(*AskedQuery)(nil),         // 36: ecp.fsm.v1.AskedQuery
+	(*AskedAnswer)(nil),        // 37: ecp.fsm.v1.AskedAnswer
+	(*StrandedQuery)(nil),      // 38: ecp.fsm.v1.StrandedQuery
+	(*StrandedAnswer)(nil),     // 39: ecp.fsm.v1.StrandedAnswer
+	(*SourceQuery)(nil),        // 40: ecp.fsm.v1.SourceQuery
+	(*SourceAnswer)(nil),       // 41: ecp.fsm.v1.SourceAnswer
+	(*ClusterReport)(nil),      // 42: ecp.fsm.v1.ClusterReport
+	(*ArchiveReport)(nil),      // 43: ecp.fsm.v1.ArchiveReport
+	(*BackupReport)(nil),       // 44: ecp.fsm.v1.BackupReport
+	(*NodeReport)(nil),         // 45: ecp.fsm.v1.NodeReport
+	nil,                        // 46: ecp.fsm.v1.KeysAnswer.ProxyIssuersEntry
+	nil,                        // 47: ecp.fsm.v1.TenantAnswer.FleetsEntry
+	nil,                        // 48: ecp.fsm.v1.SourceAnswer.HeardEntry
+	nil,                        // 49: ecp.fsm.v1.SourceAnswer.FailuresEntry
+	(*AgentsQuery)(nil),        // 50: ecp.fsm.v1.AgentsQuery
+	(*StandbyQuery)(nil),       // 51: ecp.fsm.v1.StandbyQuery
+	(*AgentsAnswer)(nil),       // 52: ecp.fsm.v1.AgentsAnswer
+	(*ProxyKey)(nil),           // 53: ecp.fsm.v1.ProxyKey
+	(*ResourceKey)(nil),        // 54: ecp.fsm.v1.ResourceKey
+	(*SourceSpec)(nil),         // 55: ecp.fsm.v1.SourceSpec
+	(*FoundEndpoints)(nil),     // 56: ecp.fsm.v1.FoundEndpoints
 }
 var file_fsm_fsmpb_report_proto_depIdxs = []int32{
 	9,  // 0: ecp.fsm.v1.Query.streams:type_name -> ecp.fsm.v1.StreamsQuery
-	14, // 1: ecp.fsm.v1.Query.fleet:type_name -> ecp.fsm.v1.FleetQuery
-	26, // 2: ecp.fsm.v1.Query.config:type_name -> ecp.fsm.v1.ConfigQuery
-	31, // 3: ecp.fsm.v1.Query.retry:type_name -> ecp.fsm.v1.RetryQuery
-	22, // 4: ecp.fsm.v1.Query.rollout:type_name -> ecp.fsm.v1.RolloutQuery
-	33, // 5: ecp.fsm.v1.Query.asked:type_name -> ecp.fsm.v1.AskedQuery
-	35, // 6: ecp.fsm.v1.Query.stranded:type_name -> ecp.fsm.v1.StrandedQuery
-	37, // 7: ecp.fsm.v1.Query.source:type_name -> ecp.fsm.v1.SourceQuery
-	20, // 8: ecp.fsm.v1.Query.progress:type_name -> ecp.fsm.v1.ProgressQuery
-	47, // 9: ecp.fsm.v1.Query.agents:type_name -> ecp.fsm.v1.AgentsQuery
-	48, // 10: ecp.fsm.v1.Query.standby:type_name -> ecp.fsm.v1.StandbyQuery
+	17, // 1: ecp.fsm.v1.Query.fleet:type_name -> ecp.fsm.v1.FleetQuery
+	29, // 2: ecp.fsm.v1.Query.config:type_name -> ecp.fsm.v1.ConfigQuery
+	34, // 3: ecp.fsm.v1.Query.retry:type_name -> ecp.fsm.v1.RetryQuery
+	25, // 4: ecp.fsm.v1.Query.rollout:type_name -> ecp.fsm.v1.RolloutQuery
+	36, // 5: ecp.fsm.v1.Query.asked:type_name -> ecp.fsm.v1.AskedQuery
+	38, // 6: ecp.fsm.v1.Query.stranded:type_name -> ecp.fsm.v1.StrandedQuery
+	40, // 7: ecp.fsm.v1.Query.source:type_name -> ecp.fsm.v1.SourceQuery
+	23, // 8: ecp.fsm.v1.Query.progress:type_name -> ecp.fsm.v1.ProgressQuery
+	50, // 9: ecp.fsm.v1.Query.agents:type_name -> ecp.fsm.v1.AgentsQuery
+	51, // 10: ecp.fsm.v1.Query.standby:type_name -> ecp.fsm.v1.StandbyQuery
 	5,  // 11: ecp.fsm.v1.Query.keys:type_name -> ecp.fsm.v1.KeysQuery
-	17, // 12: ecp.fsm.v1.Query.tenant:type_name -> ecp.fsm.v1.TenantQuery
-	10, // 13: ecp.fsm.v1.Answer.streams:type_name -> ecp.fsm.v1.StreamsAnswer
-	15, // 14: ecp.fsm.v1.Answer.fleet:type_name -> ecp.fsm.v1.FleetAnswer
-	27, // 15: ecp.fsm.v1.Answer.config:type_name -> ecp.fsm.v1.ConfigAnswer
-	32, // 16: ecp.fsm.v1.Answer.retry:type_name -> ecp.fsm.v1.RetryAnswer
-	23, // 17: ecp.fsm.v1.Answer.rollout:type_name -> ecp.fsm.v1.RolloutAnswer
-	34, // 18: ecp.fsm.v1.Answer.asked:type_name -> ecp.fsm.v1.AskedAnswer
-	36, // 19: ecp.fsm.v1.Answer.stranded:type_name -> ecp.fsm.v1.StrandedAnswer
-	38, // 20: ecp.fsm.v1.Answer.source:type_name -> ecp.fsm.v1.SourceAnswer
-	21, // 21: ecp.fsm.v1.Answer.progress:type_name -> ecp.fsm.v1.ProgressAnswer
-	49, // 22: ecp.fsm.v1.Answer.agents:type_name -> ecp.fsm.v1.AgentsAnswer
-	6,  // 23: ecp.fsm.v1.Answer.keys:type_name -> ecp.fsm.v1.KeysAnswer
-	18, // 24: ecp.fsm.v1.Answer.tenant:type_name -> ecp.fsm.v1.TenantAnswer
-	7,  // 25: ecp.fsm.v1.KeysAnswer.keys:type_name -> ecp.fsm.v1.LoadedKey
-	8,  // 26: ecp.fsm.v1.KeysAnswer.agents:type_name -> ecp.fsm.v1.AgentKeys
-	43, // 27: ecp.fsm.v1.KeysAnswer.proxy_issuers:type_name -> ecp.fsm.v1.KeysAnswer.ProxyIssuersEntry
-	12, // 28: ecp.fsm.v1.StreamsAnswer.streams:type_name -> ecp.fsm.v1.StreamReport
-	11, // 29: ecp.fsm.v1.StreamsAnswer.refusals:type_name -> ecp.fsm.v1.ProxyRefusal
-	13, // 30: ecp.fsm.v1.StreamReport.types:type_name -> ecp.fsm.v1.TypeReport
-	0,  // 31: ecp.fsm.v1.StreamReport.sync:type_name -> ecp.fsm.v1.ProxySync.State
-	19, // 32: ecp.fsm.v1.FleetAnswer.proxies:type_name -> ecp.fsm.v1.ProxySync
-	16, // 33: ecp.fsm.v1.FleetAnswer.omitted:type_name -> ecp.fsm.v1.OmittedProxies
-	44, // 34: ecp.fsm.v1.TenantAnswer.fleets:type_name -> ecp.fsm.v1.TenantAnswer.FleetsEntry
-	0,  // 35: ecp.fsm.v1.ProxySync.state:type_name -> ecp.fsm.v1.ProxySync.State
-	19, // 36: ecp.fsm.v1.RolloutAnswer.others:type_name -> ecp.fsm.v1.ProxySync
-	24, // 37: ecp.fsm.v1.RolloutAnswer.step:type_name -> ecp.fsm.v1.Served
-	24, // 38: ecp.fsm.v1.RolloutAnswer.rest:type_name -> ecp.fsm.v1.Served
-	19, // 39: ecp.fsm.v1.RolloutAnswer.canaries:type_name -> ecp.fsm.v1.ProxySync
-	25, // 40: ecp.fsm.v1.Served.now:type_name -> ecp.fsm.v1.Traffic
-	25, // 41: ecp.fsm.v1.Served.before:type_name -> ecp.fsm.v1.Traffic
-	28, // 42: ecp.fsm.v1.ConfigAnswer.streams:type_name -> ecp.fsm.v1.StreamConfig
-	12, // 43: ecp.fsm.v1.StreamConfig.stream:type_name -> ecp.fsm.v1.StreamReport
-	29, // 44: ecp.fsm.v1.StreamConfig.types:type_name -> ecp.fsm.v1.TypeConfig
-	30, // 45: ecp.fsm.v1.TypeConfig.resources:type_name -> ecp.fsm.v1.ResourceConfig
-	1,  // 46: ecp.fsm.v1.ResourceConfig.status:type_name -> ecp.fsm.v1.ResourceConfig.Status
-	50, // 47: ecp.fsm.v1.AskedQuery.resources:type_name -> ecp.fsm.v1.ResourceKey
-	50, // 48: ecp.fsm.v1.AskedAnswer.lacking:type_name -> ecp.fsm.v1.ResourceKey
-	51, // 49: ecp.fsm.v1.StrandedAnswer.first:type_name -> ecp.fsm.v1.ProxyKey
-	52, // 50: ecp.fsm.v1.SourceQuery.ask:type_name -> ecp.fsm.v1.SourceSpec
-	45, // 51: ecp.fsm.v1.SourceAnswer.heard:type_name -> ecp.fsm.v1.SourceAnswer.HeardEntry
-	53, // 52: ecp.fsm.v1.SourceAnswer.found:type_name -> ecp.fsm.v1.FoundEndpoints
-	46, // 53: ecp.fsm.v1.SourceAnswer.failures:type_name -> ecp.fsm.v1.SourceAnswer.FailuresEntry
-	42, // 54: ecp.fsm.v1.ClusterReport.nodes:type_name -> ecp.fsm.v1.NodeReport
-	41, // 55: ecp.fsm.v1.ClusterReport.backup:type_name -> ecp.fsm.v1.BackupReport
-	40, // 56: ecp.fsm.v1.ClusterReport.archive:type_name -> ecp.fsm.v1.ArchiveReport
-	2,  // 57: ecp.fsm.v1.BackupReport.state:type_name -> ecp.fsm.v1.BackupReport.State
-	15, // 58: ecp.fsm.v1.TenantAnswer.FleetsEntry.value:type_name -> ecp.fsm.v1.FleetAnswer
-	59, // [59:59] is the sub-list for method output_type
-	59, // [59:59] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	20, // 12: ecp.fsm.v1.Query.tenant:type_name -> ecp.fsm.v1.TenantQuery
+	14, // 13: ecp.fsm.v1.Query.overdue:type_name -> ecp.fsm.v1.OverdueQuery
+	10, // 14: ecp.fsm.v1.Answer.streams:type_name -> ecp.fsm.v1.StreamsAnswer
+	18, // 15: ecp.fsm.v1.Answer.fleet:type_name -> ecp.fsm.v1.FleetAnswer
+	30, // 16: ecp.fsm.v1.Answer.config:type_name -> ecp.fsm.v1.ConfigAnswer
+	35, // 17: ecp.fsm.v1.Answer.retry:type_name -> ecp.fsm.v1.RetryAnswer
+	26, // 18: ecp.fsm.v1.Answer.rollout:type_name -> ecp.fsm.v1.RolloutAnswer
+	37, // 19: ecp.fsm.v1.Answer.asked:type_name -> ecp.fsm.v1.AskedAnswer
+	39, // 20: ecp.fsm.v1.Answer.stranded:type_name -> ecp.fsm.v1.StrandedAnswer
+	41, // 21: ecp.fsm.v1.Answer.source:type_name -> ecp.fsm.v1.SourceAnswer
+	24, // 22: ecp.fsm.v1.Answer.progress:type_name -> ecp.fsm.v1.ProgressAnswer
+	52, // 23: ecp.fsm.v1.Answer.agents:type_name -> ecp.fsm.v1.AgentsAnswer
+	6,  // 24: ecp.fsm.v1.Answer.keys:type_name -> ecp.fsm.v1.KeysAnswer
+	21, // 25: ecp.fsm.v1.Answer.tenant:type_name -> ecp.fsm.v1.TenantAnswer
+	15, // 26: ecp.fsm.v1.Answer.overdue:type_name -> ecp.fsm.v1.OverdueAnswer
+	7,  // 27: ecp.fsm.v1.KeysAnswer.keys:type_name -> ecp.fsm.v1.LoadedKey
+	8,  // 28: ecp.fsm.v1.KeysAnswer.agents:type_name -> ecp.fsm.v1.AgentKeys
+	46, // 29: ecp.fsm.v1.KeysAnswer.proxy_issuers:type_name -> ecp.fsm.v1.KeysAnswer.ProxyIssuersEntry
+	12, // 30: ecp.fsm.v1.StreamsAnswer.streams:type_name -> ecp.fsm.v1.StreamReport
+	11, // 31: ecp.fsm.v1.StreamsAnswer.refusals:type_name -> ecp.fsm.v1.ProxyRefusal
+	16, // 32: ecp.fsm.v1.StreamReport.types:type_name -> ecp.fsm.v1.TypeReport
+	0,  // 33: ecp.fsm.v1.StreamReport.sync:type_name -> ecp.fsm.v1.ProxySync.State
+	13, // 34: ecp.fsm.v1.StreamReport.overdue:type_name -> ecp.fsm.v1.Overdue
+	53, // 35: ecp.fsm.v1.OverdueAnswer.proxies:type_name -> ecp.fsm.v1.ProxyKey
+	22, // 36: ecp.fsm.v1.FleetAnswer.proxies:type_name -> ecp.fsm.v1.ProxySync
+	19, // 37: ecp.fsm.v1.FleetAnswer.omitted:type_name -> ecp.fsm.v1.OmittedProxies
+	47, // 38: ecp.fsm.v1.TenantAnswer.fleets:type_name -> ecp.fsm.v1.TenantAnswer.FleetsEntry
+	0,  // 39: ecp.fsm.v1.ProxySync.state:type_name -> ecp.fsm.v1.ProxySync.State
+	22, // 40: ecp.fsm.v1.RolloutAnswer.others:type_name -> ecp.fsm.v1.ProxySync
+	27, // 41: ecp.fsm.v1.RolloutAnswer.step:type_name -> ecp.fsm.v1.Served
+	27, // 42: ecp.fsm.v1.RolloutAnswer.rest:type_name -> ecp.fsm.v1.Served
+	22, // 43: ecp.fsm.v1.RolloutAnswer.canaries:type_name -> ecp.fsm.v1.ProxySync
+	28, // 44: ecp.fsm.v1.Served.now:type_name -> ecp.fsm.v1.Traffic
+	28, // 45: ecp.fsm.v1.Served.before:type_name -> ecp.fsm.v1.Traffic
+	31, // 46: ecp.fsm.v1.ConfigAnswer.streams:type_name -> ecp.fsm.v1.StreamConfig
+	12, // 47: ecp.fsm.v1.StreamConfig.stream:type_name -> ecp.fsm.v1.StreamReport
+	32, // 48: ecp.fsm.v1.StreamConfig.types:type_name -> ecp.fsm.v1.TypeConfig
+	33, // 49: ecp.fsm.v1.TypeConfig.resources:type_name -> ecp.fsm.v1.ResourceConfig
+	1,  // 50: ecp.fsm.v1.ResourceConfig.status:type_name -> ecp.fsm.v1.ResourceConfig.Status
+	54, // 51: ecp.fsm.v1.AskedQuery.resources:type_name -> ecp.fsm.v1.ResourceKey
+	54, // 52: ecp.fsm.v1.AskedAnswer.lacking:type_name -> ecp.fsm.v1.ResourceKey
+	53, // 53: ecp.fsm.v1.StrandedAnswer.first:type_name -> ecp.fsm.v1.ProxyKey
+	55, // 54: ecp.fsm.v1.SourceQuery.ask:type_name -> ecp.fsm.v1.SourceSpec
+	48, // 55: ecp.fsm.v1.SourceAnswer.heard:type_name -> ecp.fsm.v1.SourceAnswer.HeardEntry
+	56, // 56: ecp.fsm.v1.SourceAnswer.found:type_name -> ecp.fsm.v1.FoundEndpoints
+	49, // 57: ecp.fsm.v1.SourceAnswer.failures:type_name -> ecp.fsm.v1.SourceAnswer.FailuresEntry
+	45, // 58: ecp.fsm.v1.ClusterReport.nodes:type_name -> ecp.fsm.v1.NodeReport
+	44, // 59: ecp.fsm.v1.ClusterReport.backup:type_name -> ecp.fsm.v1.BackupReport
+	43, // 60: ecp.fsm.v1.ClusterReport.archive:type_name -> ecp.fsm.v1.ArchiveReport
+	2,  // 61: ecp.fsm.v1.BackupReport.state:type_name -> ecp.fsm.v1.BackupReport.State
+	18, // 62: ecp.fsm.v1.TenantAnswer.FleetsEntry.value:type_name -> ecp.fsm.v1.FleetAnswer
+	63, // [63:63] is the sub-list for method output_type
+	63, // [63:63] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_report_proto_init() }
@@ -4136,6 +4339,7 @@ func file_fsm_fsmpb_report_proto_init() {
 		(*Query_Keys)(nil),
 		(*Query_Probe)(nil),
 		(*Query_Tenant)(nil),
+		(*Query_Overdue)(nil),
 	}
 	file_fsm_fsmpb_report_proto_msgTypes[1].OneofWrappers = []any{
 		(*Answer_Streams)(nil),
@@ -4151,6 +4355,7 @@ func file_fsm_fsmpb_report_proto_init() {
 		(*Answer_Keys)(nil),
 		(*Answer_Probe)(nil),
 		(*Answer_Tenant)(nil),
+		(*Answer_Overdue)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4158,7 +4363,7 @@ func file_fsm_fsmpb_report_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_report_proto_rawDesc), len(file_fsm_fsmpb_report_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   44,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

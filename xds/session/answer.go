@@ -34,6 +34,7 @@ func (s *Session) handleAnswer(t *typeState, r *Request, now time.Time) Outcome 
 		r.RejectText = withheldText
 	}
 	if !current {
+		s.shortenBacklog(t, r.Nonce, now)
 		if r.Rejected && r.Nonce.stream == s.Number && t.abandonedBytes > 0 {
 			if s.lateNacks == nil {
 				s.lateNacks = map[*typeState]string{}
@@ -44,6 +45,7 @@ func (s *Session) handleAnswer(t *typeState, r *Request, now time.Time) Outcome 
 	}
 	delete(s.lateNacks, t)
 	delete(s.unsubscribed, t)
+	delete(s.backlogs, t)
 	if r.Rejected && t.inFlight.frame.AddsProbe() {
 		s.rejectProbe(t, r)
 		return Outcome{}

@@ -216,6 +216,7 @@ func (g *gates) overtake(t *typeState) bool {
 		return false
 	}
 	g.rememberUnsubscribed(t)
+	g.addToBacklog(t)
 	t.abandon()
 	return true
 }

@@ -101,6 +101,8 @@ type Session struct {
 	// the proxy no longer subscribes to. If it switches to "*" before it reads those responses, it
 	// applies them after all. The next ACK or NACK of the type clears the entry.
 	unsubscribed map[*typeState]*content.Subscription
+	// backlogs is nil until a response is abandoned or excused (overdue.go).
+	backlogs map[*typeState]backlog
 	// again: something was learnt that may make another response due.
 	again bool
 	// resumed is true if any type is resumed.
@@ -156,6 +158,9 @@ func (s *Session) subscribe(t *typeState, sub *content.Subscription) {
 		return
 	}
 	old := t.sub
+	if old != nil && !selectsAny(old) {
+		s.excuseBacklog(t)
+	}
 	t.sub, t.set, t.wanted = sub, nil, nil
 	s.nameBytes += sub.Size() - old.Size()
 	if t.kind.Live {

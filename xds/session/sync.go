@@ -146,12 +146,10 @@ func (m Moment) LiveInFlightSince() (since time.Time) {
 		if !t.kind.Live || t.state() != stateInFlight {
 			continue
 		}
-		// Envoy does not acknowledge a type after it has unsubscribed from all of its resources.
-		subscribed := t.sub.Wildcard || len(t.sub.Names) > 0
 		// Unchanged endpoints are sent again with their cluster, and a change may be queued behind them.
 		changed := t.acked == nil || t.rejected != nil || t.sent != t.current(m.view) ||
 			t.acked.Digest() != t.inFlight.frame.To.Digest()
-		if subscribed && changed && (since.IsZero() || t.inFlight.since.Before(since)) {
+		if selectsAny(t.sub) && changed && (since.IsZero() || t.inFlight.since.Before(since)) {
 			since = t.inFlight.since
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/internal/livetraffic"
@@ -49,6 +50,7 @@ type checkup struct {
 
 	checked wire.StatusChecked
 	agents  agentstatus.Reports
+	overdue overdueProxies
 	// refusals has one of the nodes' findings about proxies for each fleet.
 	refusals map[diagnosis.Subject]diagnosis.Finding
 	// stale is set if st may lack committed entries.
@@ -128,7 +130,12 @@ func (k *checkup) run(ctx context.Context, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	report := k.checkCluster(ctx)
+	// The queries run concurrently, so that an unresponsive node delays the checkup only once.
+	var wg sync.WaitGroup
+	wg.Go(func() { k.overdue = k.gatherOverdue(ctx) })
 	k.gatherAgents(ctx)
+	wg.Wait()
+	k.noteUncheckedStreams()
 	tenants := k.tenants(ctx)
 	if !k.onlyUpgrade {
 		for _, t := range tenants {

@@ -52,6 +52,10 @@ func (t *tenantCheckup) checkProxies(ctx context.Context) {
 func (t *tenantCheckup) addProxyGroup(group proxyGroup, example wire.Proxy) {
 	cause := fmt.Sprintf("proxy %s: %s", oneOfMany(example.ID, len(group.rows)), example.Problem.Detail)
 	next := t.ecpctl("proxies", "get", example.ID)
+	// A proxy that owes only an ACK for endpoints or secrets is not pending.
+	if group.code == diagnosis.ProxiesLagging && len(group.rows) > 1 && example.Sync == wire.SyncPending {
+		next = t.ecpctl("proxies", "--fleet", group.fleet, "--status", wire.SyncPending)
+	}
 	p := t.Add(group.code, diagnosis.Fleet(t.tenant, group.fleet), cause, next)
 	if group.code == diagnosis.ProxiesReject {
 		t.rejections[group.fleet] = p
@@ -106,6 +110,8 @@ func (t *tenantCheckup) classifyProxy(row *fsmpb.Proxy) diagnosis.Code {
 		return diagnosis.EnvoyUnresponsive
 	case len(row.GetRejections()) > 0:
 		return diagnosis.ProxiesReject
+	case hasFleet && t.overdue.has(row):
+		return diagnosis.ProxiesLagging
 	case !hasFleet || sharesID:
 		return diagnosis.ProxiesMisconfigured
 	case fsm.ExpiresSoon(t.agents.Certificate(row), t.now) && (agent == nil || !t.agents.Pending(agent, t.now)):

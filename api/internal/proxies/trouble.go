@@ -90,6 +90,11 @@ func troubleOf(
 			return problem("fix the configuration; if the cause was on the proxy's machine, fix it there and run: "+ecpctl("proxies retry "+id), "it rejects %s: %s", name, rejected.Detail)
 		}
 	}
+	if overdue := longestOverdue(told.streams); overdue != nil {
+		owed := (time.Duration(overdue.GetOwedMs()) * time.Millisecond).Round(time.Second)
+		return problem("check Envoy's load and its log, and see which resources it has not acknowledged: "+ecpctl("proxies config "+id),
+			"it has not acknowledged its %s update for %s", fsm.ShortType(overdue.GetTypeUrl()), owed)
+	}
 	rollout, _ := st.Rollout(row.GetTenant(), row.GetFleet(), 0)
 	switch {
 	case p.DuplicateID && len(told.streams) >= len(row.GetStreams()): // those of a node that is gone are no other Envoy's
@@ -104,6 +109,16 @@ func troubleOf(
 		return problem("unless a new certificate is already installed for the next connection, "+certify, "it has connected with a certificate that expires at %s", rest.FormatTime(certificate.NotAfter))
 	}
 	return nil
+}
+
+// longestOverdue returns the ACK or NACK that a proxy has owed the longest, or nil if none is overdue.
+func longestOverdue(streams []*fsmpb.StreamReport) (longest *fsmpb.Overdue) {
+	for _, stream := range streams {
+		if stream.GetOverdue().GetOwedMs() > longest.GetOwedMs() {
+			longest = stream.GetOverdue()
+		}
+	}
+	return longest
 }
 
 // FleetSuggester returns a function that suggests the fleet whose name is closest to a misspelt
