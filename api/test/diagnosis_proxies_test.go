@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,20 +16,27 @@ import (
 type population struct {
 	*rig
 
+	// nodeID names the node that reports the proxies.
+	nodeID  string
 	batch   uint64
 	streams map[string]uint64
 }
 
 func newPopulation(t *testing.T) *population {
 	r := newRig(t, withoutNetwork, new(diagnosed).install).withFleet()
-	return &population{rig: r, streams: map[string]uint64{}}
+	return &population{rig: r, nodeID: "n1", streams: map[string]uint64{}}
 }
 
 func (p *population) report(r *fsmpb.ProxyReport) {
 	p.batch++
 	r.Tenant = "default"
 	r.Stream = p.streams[r.Id]
-	report(p.t, p.ledger, p.batch, r)
+	result := p.ledger.apply(&fsmpb.Command{By: "xds", Op: &fsmpb.Command_ReportProxies{ReportProxies: &fsmpb.ReportProxies{
+		Node: p.nodeID, NodeStart: 1, Batch: p.batch, Reports: []*fsmpb.ProxyReport{r},
+	}}})
+	if err := fsm.ResultError(result); err != nil {
+		p.t.Fatal(err)
+	}
 }
 
 // arrive connects proxies, and returns their IDs.
@@ -124,4 +132,35 @@ func TestProblemsOfSilentProxies(t *testing.T) {
 	// A proxy that owes only an ACK for endpoints is synced, so the list of pending proxies omits it.
 	p.reportOverdue(fsmpb.ProxySync_SYNCED, ids[1:]...)
 	contains(t, p.get(problemsPath).lists(lagging, unchecked), "ecpctl proxies get p-01")
+}
+
+func TestCausesNameWhatProxiesShare(t *testing.T) {
+	t.Parallel()
+	const current, old = "envoy/1.40.0", "envoy/1.37.2"
+	for name, c := range map[string]struct {
+		count             int
+		node, zone, build string
+		want              string
+	}{
+		"a build":                  {count: 2, node: "n1", zone: "a", build: old, want: "; all run " + old},
+		"a zone and a node":        {count: 2, node: "n2", zone: "c", build: current, want: "; all are in zone c; all are connected to node n2"},
+		"a zone with healthy ones": {count: 12, node: "n1", zone: "a", build: current, want: "; all are in zone a"},
+		"a coincidence":            {count: 3, node: "n1", zone: "a", build: current},
+		"no zone":                  {count: 12, node: "n1", build: current},
+		"one proxy":                {count: 1, node: "n2", zone: "c", build: old},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newPopulation(t)
+			p.arrive("a", 3, "a", current)
+			p.arrive("b", 3, "b", current)
+			p.depart(p.arrive("disconnected", 3, "c", old)...)
+			p.nodeID = c.node
+			p.reportOverdue(fsmpb.ProxySync_PENDING, p.arrive("silent", c.count, c.zone, c.build)...)
+			status := decoded[wire.Status](p.get(problemsPath+"?ignore=ProxiesLost"), 200)
+			if len(status.Problems) != 1 || !strings.HasSuffix(status.Problems[0].Cause, "1m30s"+c.want) {
+				t.Errorf("got %+v, want a cause that ends with %q", status.Problems, c.want)
+			}
+		})
+	}
 }

@@ -24,6 +24,8 @@ type proxyGroup struct {
 	code   diagnosis.Code
 	rows   []*fsmpb.Proxy
 	isNote bool
+	// healthy has the fleet's connected proxies without a problem.
+	healthy []*fsmpb.Proxy
 }
 
 // checkProxies lists one problem for each proxyGroup. The nodes are asked only about one proxy of each.
@@ -51,6 +53,7 @@ func (t *tenantCheckup) checkProxies(ctx context.Context) {
 
 func (t *tenantCheckup) addProxyGroup(group proxyGroup, example wire.Proxy) {
 	cause := fmt.Sprintf("proxy %s: %s", oneOfMany(example.ID, len(group.rows)), example.Problem.Detail)
+	cause += sharedTraits(group.rows, group.healthy)
 	next := t.ecpctl("proxies", "get", example.ID)
 	// A proxy that owes only an ACK for endpoints or secrets is not pending.
 	if group.code == diagnosis.ProxiesLagging && len(group.rows) > 1 && example.Sync == wire.SyncPending {
@@ -81,6 +84,7 @@ func (t *tenantCheckup) groupProxies() (groups []proxyGroup) {
 		fleets[fleet][code] = append(fleets[fleet][code], row)
 	}
 	for fleet, byCode := range fleets {
+		healthy := byCode[""]
 		delete(byCode, "")
 		for _, code := range slices.Sorted(maps.Keys(byCode)) {
 			group := proxyGroup{fleet: fleet, code: code, rows: byCode[code]}
@@ -88,6 +92,7 @@ func (t *tenantCheckup) groupProxies() (groups []proxyGroup) {
 				group = t.checkDepartures(fleet)
 			}
 			if len(group.rows) > 0 {
+				group.healthy = healthy
 				groups = append(groups, group)
 			}
 		}
