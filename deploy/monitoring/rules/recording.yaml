@@ -29,3 +29,9 @@ groups:
         # Every node reports the same value. Use max so that a lagging node cannot distort the
         # result.
         expr: max by (job, tenant, fleet, status) (ecp_fleet_proxies)
+      - record: job_fleet:ecp_fleet_unreplaced_proxies:max
+        # The disconnected proxies that no new proxy has replaced. Nodes with an older version do not
+        # count replacements, so their value is used only if no other node reports the fleet.
+        expr: |
+          max by (job, tenant, fleet, status) (ecp_fleet_proxies{status="disconnected"} - ignoring (status) group_left () ecp_fleet_replaced_proxies)
+            or max by (job, tenant, fleet, status) (ecp_fleet_proxies{status="disconnected"})

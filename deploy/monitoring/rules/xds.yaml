@@ -10,17 +10,19 @@ groups:
           description: The proxies keep their last accepted configuration until they restart.
           runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/ProxiesReject.md
       - alert: ProxiesLost
-        # More than 10% of a fleet's proxies, and at least two.
+        # More than 10% of a fleet's proxies, and at least two. The series without a fleet has the proxies
+        # of deleted fleets.
         expr: |
-          job_fleet:ecp_fleet_proxies:max{status="disconnected"} > 1
+          job_fleet:ecp_fleet_unreplaced_proxies:max{fleet!=""} > 1
             and on (job, tenant, fleet)
-              job_fleet:ecp_fleet_proxies:max{status="disconnected"}
-                > on (job, tenant, fleet) 0.1 * sum by (job, tenant, fleet) (job_fleet:ecp_fleet_proxies:max)
+              job_fleet:ecp_fleet_unreplaced_proxies:max
+                > on (job, tenant, fleet) 0.1 * sum by (job, tenant, fleet) (
+                  job_fleet:ecp_fleet_unreplaced_proxies:max or job_fleet:ecp_fleet_proxies:max{status!="disconnected"})
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} proxies in fleet {{ $labels.fleet }} (tenant {{ $labels.tenant }}) are disconnected"
-          description: More than 10% of the fleet's proxies have had no xDS stream for 5 minutes. Proxies that were scaled down count until their records expire.
+          description: More than 10% of the fleet's proxies have had no xDS stream for 5 minutes. Replaced proxies do not count, but those that were scaled down do until their records expire.
           runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/ProxiesLost.md
       - alert: StreamsDropped
         expr: job:ecp_xds_streams:sum < 0.8 * (job:ecp_xds_streams:sum offset 10m) and (job:ecp_xds_streams:sum offset 10m) > 10

@@ -84,6 +84,68 @@ tests:
       - expr: count by (alertname) (ALERTS{alertname="ProxiesLost", alertstate="firing"})
         eval_time: 7m
         exp_samples: []
+  - name: "ProxiesLost stays silent: the fleet was deleted"
+    interval: 1m
+    input_series:
+      - series: 'ecp_fleet_proxies{job="envoy-control-plane", instance="a", status="disconnected"}'
+        values: '5x60'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ProxiesLost", alertstate="firing"}
+        eval_time: 10m
+        exp_samples: []
+  - name: "ProxiesLost stays silent: a redeployment, beside a node with an older version"
+    interval: 1m
+    input_series:
+      - series: 'ecp_fleet_proxies{job="envoy-control-plane", instance="a", tenant="default", fleet="edge", status="connected"}'
+        values: '2x60'
+      - series: 'ecp_fleet_proxies{job="envoy-control-plane", instance="a", tenant="default", fleet="edge", status="disconnected"}'
+        values: '2x60'
+      - series: 'ecp_fleet_replaced_proxies{job="envoy-control-plane", instance="a", tenant="default", fleet="edge"}'
+        values: '2x60'
+      - series: 'ecp_fleet_proxies{job="envoy-control-plane", instance="older", tenant="default", fleet="edge", status="connected"}'
+        values: '2x60'
+      - series: 'ecp_fleet_proxies{job="envoy-control-plane", instance="older", tenant="default", fleet="edge", status="disconnected"}'
+        values: '2x60'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ProxiesLost", alertstate="firing"}
+        eval_time: 10m
+        exp_samples: []
+  - name: "ProxiesLost fires although most records are of replaced proxies"
+    interval: 1m
+    input_series:
+      - series: 'ecp_fleet_proxies{job="envoy-control-plane", instance="a", tenant="default", fleet="edge", status="connected"}'
+        values: '8x60'
+      - series: 'ecp_fleet_proxies{job="envoy-control-plane", instance="a", tenant="default", fleet="edge", status="disconnected"}'
+        values: '102x60'
+      - series: 'ecp_fleet_replaced_proxies{job="envoy-control-plane", instance="a", tenant="default", fleet="edge"}'
+        values: '100x60'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ProxiesLost", alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ProxiesLost", alertstate="firing", severity="critical", job="envoy-control-plane", tenant="default", fleet="edge", status="disconnected"}'
+            value: 1
+  - name: "ProxiesLost fires although a lagging node counts more replaced proxies"
+    interval: 1m
+    input_series:
+      - series: 'ecp_fleet_proxies{job="envoy-control-plane", instance="a", tenant="default", fleet="edge", status="connected"}'
+        values: '8x60'
+      - series: 'ecp_fleet_proxies{job="envoy-control-plane", instance="a", tenant="default", fleet="edge", status="disconnected"}'
+        values: '2x60'
+      - series: 'ecp_fleet_replaced_proxies{job="envoy-control-plane", instance="a", tenant="default", fleet="edge"}'
+        values: '0x60'
+      - series: 'ecp_fleet_proxies{job="envoy-control-plane", instance="lagging", tenant="default", fleet="edge", status="connected"}'
+        values: '10x60'
+      - series: 'ecp_fleet_proxies{job="envoy-control-plane", instance="lagging", tenant="default", fleet="edge", status="disconnected"}'
+        values: '5x60'
+      - series: 'ecp_fleet_replaced_proxies{job="envoy-control-plane", instance="lagging", tenant="default", fleet="edge"}'
+        values: '5x60'
+    promql_expr_test:
+      - expr: ALERTS{alertname="ProxiesLost", alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - labels: 'ALERTS{alertname="ProxiesLost", alertstate="firing", severity="critical", job="envoy-control-plane", tenant="default", fleet="edge", status="disconnected"}'
+            value: 1
   - name: "StreamsDropped fires"
     interval: 1m
     input_series:

@@ -19,6 +19,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
+	"github.com/org/envoy-control-plane/internal/departure"
 	"github.com/org/envoy-control-plane/internal/revision"
 )
 
@@ -77,6 +78,7 @@ type fleetCollector struct {
 	fleets, revision, proxies *prometheus.Desc
 	rollout, bytes, bound     *prometheus.Desc
 	emptied, expiring         *prometheus.Desc
+	replaced                  *prometheus.Desc
 }
 
 func newFleetCollector(state func() *fsm.State) *fleetCollector {
@@ -91,6 +93,8 @@ func newFleetCollector(state func() *fsm.State) *fleetCollector {
 		proxies: d("ecp_fleet_proxies", "Known proxies of a fleet, by status. The status rejected means that the proxy "+
 			"is connected and has sent a NACK that is still unresolved.",
 			"tenant", "fleet", "status"),
+		replaced: d("ecp_fleet_replaced_proxies", "Disconnected proxies of a fleet that new proxies have replaced, as in a redeployment. "+
+			"They also count in ecp_fleet_proxies.", "tenant", "fleet"),
 		rollout: d("ecp_fleet_rollout", "Always 1, labelled with the state of a fleet's last rollout: progressing, paused, healthy or degraded.",
 			"tenant", "fleet", "state"),
 		emptied: d("ecp_fleet_emptied_clusters", "Upstream clusters that a fleet uses and that have lost all their endpoints.",
@@ -113,6 +117,7 @@ func (f *fleetCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- f.fleets
 	ch <- f.revision
 	ch <- f.proxies
+	ch <- f.replaced
 	ch <- f.rollout
 	ch <- f.emptied
 	ch <- f.expiring
@@ -171,7 +176,18 @@ func (f *fleetCollector) Collect(ch chan<- prometheus.Metric) {
 		gauge(f.proxies, float64(n.connected), key.tenant, key.fleet, "connected")
 		gauge(f.proxies, float64(n.disconnected), key.tenant, key.fleet, "disconnected")
 		gauge(f.proxies, float64(n.rejected), key.tenant, key.fleet, "rejected")
+		if key.fleet != "" {
+			gauge(f.replaced, float64(countReplaced(st, key, n)), key.tenant, key.fleet)
+		}
 	}
+}
+
+// countReplaced applies the rules of "ecpctl status" to the state alone, so it needs no leader.
+func countReplaced(st *fsm.State, key fleetKey, proxies *count) int {
+	if proxies.disconnected == 0 {
+		return 0
+	}
+	return departure.Fleet{State: st, Tenant: key.tenant, Name: key.fleet, Now: time.Now()}.CountReplaced()
 }
 
 // countExpiring counts certificates that need somebody, for the tenants that have any.

@@ -67,6 +67,40 @@ ecp_fleets 1
 	}
 }
 
+func TestReplacedProxies(t *testing.T) {
+	st := fsm.New()
+	apply := func(at time.Duration, c *fsmpb.Command) {
+		st, _, _ = st.Apply(st.Index()+1, &fsmpb.Entry{Stamp: int64(at), Commands: []*fsmpb.Command{c}})
+	}
+	report := func(at time.Duration, reports ...*fsmpb.ProxyReport) {
+		apply(at, &fsmpb.Command{Op: &fsmpb.Command_ReportProxies{ReportProxies: &fsmpb.ReportProxies{
+			Node: "n", NodeStart: 1, Batch: st.Index(), Reports: reports,
+		}}})
+	}
+	connected := func(id string) *fsmpb.ProxyReport {
+		about := &fsmpb.ProxyReport_Connected{Fleet: "edge"}
+		return &fsmpb.ProxyReport{Tenant: "default", Id: id, Stream: 1, Report: &fsmpb.ProxyReport_Connected_{Connected: about}}
+	}
+	disconnected := func(id string) *fsmpb.ProxyReport {
+		how := &fsmpb.ProxyReport_Disconnected{}
+		return &fsmpb.ProxyReport{Tenant: "default", Id: id, Stream: 1, Report: &fsmpb.ProxyReport_Disconnected_{Disconnected: how}}
+	}
+	for _, name := range []string{"edge", "empty"} {
+		apply(time.Second, &fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{Tenant: "default", Name: name}}})
+	}
+	report(time.Minute, connected("a"), connected("b"), connected("c"))
+	report(time.Hour, connected("d"), connected("e"), disconnected("a"), disconnected("b"), disconnected("c"))
+	const want = `# HELP ecp_fleet_replaced_proxies Disconnected proxies of a fleet that new proxies have replaced, as in a redeployment. They also count in ecp_fleet_proxies.
+# TYPE ecp_fleet_replaced_proxies gauge
+ecp_fleet_replaced_proxies{fleet="edge",tenant="default"} 2
+ecp_fleet_replaced_proxies{fleet="empty",tenant="default"} 0
+`
+	collector := newFleetCollector(func() *fsm.State { return st })
+	if err := testutil.CollectAndCompare(collector, strings.NewReader(want), "ecp_fleet_replaced_proxies"); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestEmptiedClusters: a cluster counts as soon as its endpoints are gone, but not before it had any.
 func TestEmptiedClusters(t *testing.T) {
 	c := &lone{state: fsm.New()}
