@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"net/http"
+	"net/url"
 
 	"github.com/org/envoy-control-plane/api/wire"
 )
@@ -11,16 +12,56 @@ import (
 // ProxyQuery selects proxies. Empty fields select all.
 type ProxyQuery struct {
 	Fleet string
-	// Status is wire.StatusConnected, wire.StatusDisconnected or wire.SyncRejected.
+	// Status is wire.StatusConnected or wire.StatusDisconnected. wire.SyncSynced, wire.SyncPending and
+	// wire.SyncRejected select among the connected proxies.
 	Status string
 	// Search holds search terms. Each must occur in the proxy's ID, address, build, region, zone or
 	// labels.
 	Search string
+	// Exact is a pointer so that queries remain comparable.
+	Exact *ProxyFilter
+}
+
+// ProxyFilter selects proxies by exact values. A nil field selects all proxies, and an empty value
+// selects those without such a value. Disconnected proxies have no node and no revision.
+type ProxyFilter struct {
+	Zone     *string
+	Build    *string
+	Node     *string
+	Revision *string
+	// Labels have the form NAME=VALUE. A proxy must match all of them.
+	Labels []string
+}
+
+func (q ProxyQuery) query() url.Values {
+	query := queryOf("fleet", q.Fleet, "status", q.Status, "search", q.Search)
+	f := q.Exact
+	if f == nil {
+		return query
+	}
+	for name, value := range map[string]*string{"zone": f.Zone, "build": f.Build, "node": f.Node, "revision": f.Revision} {
+		if value != nil {
+			query.Set(name, *value)
+		}
+	}
+	for _, label := range f.Labels {
+		query.Add("label", label)
+	}
+	return query
 }
 
 // Proxies lists the tenant's proxies by ID.
 func (c *Client) Proxies(ctx context.Context, q ProxyQuery) iter.Seq2[wire.Proxy, error] {
-	return pages[wire.Proxy](ctx, c, c.ofTenant("proxies"), queryOf("fleet", q.Fleet, "status", q.Status, "search", q.Search), rowsPerPage)
+	return pages[wire.Proxy](ctx, c, c.ofTenant("proxies"), q.query(), rowsPerPage)
+}
+
+// ProxyGroups counts the selected proxies for each value of a key, which is "zone", "build", "node",
+// "fleet", "revision" or "label:NAME".
+func (c *Client) ProxyGroups(ctx context.Context, by string, q ProxyQuery) iter.Seq2[wire.ProxyGroup, error] {
+	query := q.query()
+	query.Set("by", by)
+	// The nodes count all proxies for each page, so the pages are as large as possible.
+	return pages[wire.ProxyGroup](ctx, c, c.ofTenant("proxy-groups"), query, wire.MaxLimit)
 }
 
 // Rejections lists the current rejections (NACKs) from connected proxies, grouped by error message.

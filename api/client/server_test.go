@@ -269,6 +269,9 @@ func TestEveryOperation(t *testing.T) {
 	must(t, err)
 	_, err = client.Collect(c.Expiries(ctx))
 	must(t, err)
+	exact := &client.ProxyFilter{Zone: new("a"), Build: new(""), Node: new("n1"), Revision: new("1"), Labels: []string{"a=b", "c="}}
+	_, err = client.Collect(c.ProxyGroups(ctx, "label:rack", client.ProxyQuery{Exact: exact}))
+	must(t, err)
 	proxies, err := client.Collect(c.Proxies(ctx, client.ProxyQuery{Fleet: "edge", Status: wire.StatusConnected}))
 	must(t, err)
 	if _, err := c.GetProxy(ctx, "p/1"); client.CodeOf(err) != wire.CodeProxyNotFound || len(proxies) != 0 {
