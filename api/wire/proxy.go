@@ -35,6 +35,9 @@ type Proxy struct {
 	Types map[string]TypeStatus `json:"types"`
 	// WaitingFor is what a pending proxy has to acknowledge next.
 	WaitingFor string `json:"waiting_for,omitempty"`
+	// Lost is set for a disconnected proxy that a rollout's change may have crashed. Deleting the proxy
+	// can stop the rollout from counting it.
+	Lost bool `json:"lost,omitempty"`
 	// Problem is there when something is wrong with the proxy.
 	Problem *ProxyProblem `json:"problem,omitempty"`
 	// Agent is set if an agent supervises the proxy.

@@ -144,6 +144,7 @@ func (s *Service) ProxyJSON(
 		}}
 	}
 	out.Due = dueOf(st, row)
+	out.Lost = isLost(st, row)
 	sync := syncing{revision: out.Due, types: map[string]*fsmpb.TypeReport{}}
 	for _, r := range told.streams {
 		sync.add(r)
