@@ -21,6 +21,15 @@ import (
 // precedence over names.
 const reservedWords = "reserved-words"
 
+// takesFilters is the annotation of a verb that accepts flags in place of its argument.
+const takesFilters = "takes-filters"
+
+// TakesFilters declares that a verb accepts flags in place of its argument. With one of its flags, the
+// verb is complete, and so is not looked up as a name.
+func TakesFilters(verb *cobra.Command) {
+	annotate(verb, takesFilters, "true")
+}
+
 // AddVerbs adds list, get and other verbs to a complete command "NOUN [NAME]". Unlike the subcommands
 // that it already has, these hide no object of the same name. The examples of list and get are
 // taken from those of the noun.
@@ -66,13 +75,15 @@ func (env *Env) preferName(root *cobra.Command, args []string) {
 		verb = Verb(noun, "list")
 	}
 	reserved, takesName := noun.Annotations[reservedWords]
-	words := positional(noun, args)
+	words, flags := wordsAndFlags(noun, args)
+	isOwnFlag := func(name string) bool { return verb.LocalNonPersistentFlags().Lookup(name) != nil }
 	switch {
 	case !takesName:
 	case cmd != verb:
 		if len(words) == 3 && words[2] == "list" {
 			cmd.RunE = env.nameOrVerb(cmd.RunE, nil)
 		}
+	case verb.Annotations[takesFilters] != "" && slices.ContainsFunc(flags, isOwnFlag):
 	case len(words) == 2 && !slices.Contains(strings.Fields(reserved), words[1]):
 		usage := verb.ValidateArgs(nil)
 		if usage != nil {
@@ -83,20 +94,24 @@ func (env *Env) preferName(root *cobra.Command, args []string) {
 	}
 }
 
-// positional returns the words of a command line, or nil if it has "--" or a flag that cmd lacks. It
-// sets no flag.
-func positional(cmd *cobra.Command, args []string) []string {
+// wordsAndFlags returns the words of a command line and the names of its flags, or nothing if it has "--"
+// or a flag that cmd lacks. It sets no flag.
+func wordsAndFlags(cmd *cobra.Command, args []string) (words, given []string) {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	flags.AddFlagSet(cmd.Flags())
 	flags.AddFlagSet(cmd.InheritedFlags())
-	if flags.ParseAll(args, func(*pflag.Flag, string) error { return nil }) != nil {
+	err := flags.ParseAll(args, func(f *pflag.Flag, _ string) error {
+		given = append(given, f.Name)
 		return nil
+	})
+	if err != nil {
+		return nil, nil
 	}
 	if dash := flags.ArgsLenAtDash(); dash >= 0 && dash < flags.NArg() {
-		return nil
+		return nil, nil
 	}
-	return flags.Args()
+	return flags.Args(), given
 }
 
 // nameOrVerb shows the object that the argument names. If there is none, the argument is a verb: the

@@ -9,6 +9,7 @@ import (
 const (
 	proxyColumns = `id fleet status sync revision due nodes build locality.region locality.zone locality.sub_zone labels
 		duplicate_id first_seen changed_at certificate_expiry problem.detail`
+	groupColumns = "value proxies synced pending rejected disconnected newest"
 	agentColumns = `id fleet state connected version envoy_version installed_envoy_version health ephemeral last_contact
 		certificate_expiry joined_at drain.at drain.by drain.message`
 	joinTokenColumns = "name fleet state used uses expires proxy ephemeral at by"

@@ -15,7 +15,7 @@ import (
 
 // ProxiesCommand returns the command "ecpctl proxies".
 func ProxiesCommand(env *cli.Env) *cobra.Command {
-	var q client.ProxyQuery
+	var list listOptions
 	cmd := &cobra.Command{
 		Use:     "proxies [PROXY]",
 		Aliases: []string{"proxy"},
@@ -23,9 +23,19 @@ func ProxiesCommand(env *cli.Env) *cobra.Command {
 		Long: `List the tenant's proxies with their certificate expiry dates and any problems. With a proxy ID,
 show that proxy's xDS streams, a suggested fix for any problem, and the versions sent, accepted
 (ACK) and rejected (NACK) for each resource type, including Envoy's error message. For a proxy with
-an agent, also show its uptime, memory, upstream health and last crash.`,
+an agent, also show its uptime, memory, upstream health and last crash.
+
+With --group, count the proxies for each value instead. Synced, pending and rejected proxies are
+connected. NEWEST counts the connected proxies that have their fleet's newest revision, and so shows
+the progress of a rollout.
+
+All filters except --search are exact. An empty value, as in --zone "" or --label rack=, selects the
+proxies without such a value.`,
 		Example: `  ecpctl proxies list --fleet edge
   ecpctl proxies list --status disconnected
+  ecpctl proxies list --fleet edge --group zone
+  ecpctl proxies list --status rejected --group build
+  ecpctl proxies list --status pending --zone eu-1a --limit 20
   ecpctl proxies list --search "eu-1a stage=canary"
   ecpctl proxies get edge-1
   ecpctl proxies get edge-1 -o yaml
@@ -35,17 +45,17 @@ an agent, also show its uptime, memory, upstream health and last crash.`,
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.ProxyIDs)),
 	}
 	env.WithCSV(cmd, proxyColumns, cli.Computed("nodes", nodesOf))
-	cli.AddCheckedFleetFlag(cmd, &q.Fleet, "show only proxies in this fleet")
-	cmd.Flags().StringVar(&q.Status, "status", "", "show only proxies with this status: connected, disconnected or rejected")
-	cmd.Flags().StringVar(&q.Search, "search", "", "show only proxies whose ID, address, zone, Envoy build or labels (as name=value) contain these `WORDS`")
-	cli.CompleteFlag(cmd, "status", cli.OneOf("connected disconnected rejected"))
+	list.addFlags(cmd)
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
-		if !slices.Contains([]string{"", wire.StatusConnected, wire.StatusDisconnected, wire.SyncRejected}, q.Status) {
-			return cli.Misuse("--status must be connected, disconnected or rejected, got %q", q.Status)
+		q, err := list.filter.query(cmd)
+		if err != nil {
+			return err
 		}
 		if len(args) == 0 {
-			all, err := client.Collect(c.Proxies(cmd.Context(), q))
-			return cli.ShowAll(env, all, err, proxyRows)
+			return list.show(cmd.Context(), env, c, q)
+		}
+		if name := firstGiven(cmd, "zone", "build", "node", "revision", "label", "group", "limit"); name != "" {
+			return cli.Misuse("specify either a proxy ID or --%s, not both", name)
 		}
 		// "proxies get" and "get proxy" have no subcommands, and check the proxy's fleet. The form without
 		// a verb refuses --fleet, so that "proxies list --fleet" lists even if a proxy is named "list".
@@ -229,18 +239,4 @@ ignore them.`,
 	cmd.Flags().StringVar(&typ, "type", "", "resend only responses for this resource type")
 	cli.CompleteFlag(cmd, "type", cli.OneOf(cli.AllResourceTypes))
 	return cmd
-}
-
-func proxyDeleteCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
-		Use:               "delete PROXY",
-		Short:             "Delete the record of a disconnected proxy",
-		Example:           `  ecpctl proxies delete edge-7`,
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.ProxyIDs)),
-		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			d, err := c.DeleteProxy(cmd.Context(), args[0])
-			return env.ShowDeleted("proxy "+args[0], d, err)
-		}),
-	}
 }
