@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/departure"
 )
@@ -391,11 +393,23 @@ func TestAvailabilityMatchesWhatHappened(t *testing.T) {
 		m.compare(t, key, p.From, p.To, until, p.Connected, p.Disconnected)
 		delete(missing, key)
 	}
-	for _, p := range everything(t, query, writer.Availability) {
+	months := everything(t, query, writer.Availability)
+	for _, p := range months {
 		key := p.From.Format("2006-01 ") + p.Fleet
 		m.compare(t, key, p.From, p.To, until, p.Connected, p.Disconnected)
 		delete(missing, key)
 	}
+	days := everything(t, wire.ReportQuery{Since: began, Until: until, Interval: "day", Limit: 7}, writer.Availability)
+	for _, p := range days {
+		key := p.From.Format("2006-01-02 ") + p.Fleet
+		m.compare(t, key, p.From, p.To, until, p.Connected, p.Disconnected)
+		up, down := m.spent[key][true], m.spent[key][false]
+		if want := float64(up) / float64(up+down); math.Abs(p.Availability-want) > 1e-8 {
+			t.Errorf("%s: the availability is %v, want %v", key, p.Availability, want)
+		}
+		delete(missing, key)
+	}
+	wantDaysAddUp(t, days, months)
 	if len(missing) > 0 {
 		t.Errorf("the reports lack %v", missing)
 	}
@@ -406,6 +420,44 @@ func TestAvailabilityMatchesWhatHappened(t *testing.T) {
 	for _, change := range everything(t, query, writer.Changes) {
 		if change.Kind != "fleet_put" && change.Kind != "tenant_put" {
 			t.Errorf("the changes include %s", change.Kind)
+		}
+	}
+}
+
+// wantDaysAddUp checks that the days of one fleet, weighted by their proxies' time, give its months.
+func wantDaysAddUp(t *testing.T, days, months []wire.ReportedAvailability) {
+	t.Helper()
+	for _, month := range months {
+		var up, down float64
+		for _, day := range days {
+			if day.From.Month() == month.From.Month() {
+				up += day.Connected * day.To.Sub(day.From).Seconds()
+				down += day.Disconnected * day.To.Sub(day.From).Seconds()
+			}
+		}
+		if got := up / (up + down); math.IsNaN(got) || math.Abs(got-month.Availability) > 1e-12 {
+			t.Errorf("the days from %s on add up to %v, but the month has %v", month.From, got, month.Availability)
+		}
+	}
+}
+
+func TestAvailabilityIntervals(t *testing.T) {
+	t.Parallel()
+	dsn, l := local.TestDatabase(t), newLog(t, "c", "e")
+	w := l.start(dsn, 1)
+	l.putFleet("default", "edge", "ann")
+	open(t, dsn).digested(l)
+	w.reads()
+	until := time.Now().UTC().Truncate(24 * time.Hour)
+	for interval, days := range map[string]int{"": 365, "month": 365, "day": 30} {
+		report, err := w.Availability(t.Context(), "default", wire.ReportQuery{Interval: interval, Until: until})
+		if err != nil || !report.Since.Equal(until.AddDate(0, 0, -days)) {
+			t.Errorf("interval %q: %+v, %v; want %d days", interval, report, err, days)
+		}
+	}
+	for _, q := range []wire.ReportQuery{{Interval: "hour"}, {Interval: "day", Since: until.AddDate(0, 0, -367)}} {
+		if _, err := w.Availability(t.Context(), "default", q); fsm.CodeOf(err) != fsm.CodeInvalid {
+			t.Errorf("%+v: %v", q, err)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 // proxy's status over all of the time.
 type model struct {
 	proxies map[string]*modelled
-	spent   map[string]map[bool]time.Duration // by day and build, or month and fleet
+	spent   map[string]map[bool]time.Duration // by day and build, day and fleet, or month and fleet
 }
 
 type modelled struct {
@@ -32,7 +32,8 @@ func (m *model) pass(p *modelled, until time.Time) {
 		if until.Before(end) {
 			end = until
 		}
-		for _, key := range []string{at.UTC().Format("2006-01-02 ") + p.build, at.UTC().Format("2006-01 ") + p.fleet} {
+		day, month := at.UTC().Format("2006-01-02 "), at.UTC().Format("2006-01 ")
+		for _, key := range []string{day + p.build, day + p.fleet, month + p.fleet} {
 			if m.spent[key] == nil {
 				m.spent[key] = map[bool]time.Duration{}
 			}
@@ -77,6 +78,9 @@ func TestPresenceIsExact(t *testing.T) {
 	}
 	for _, p := range everything(t, wire.ReportQuery{Since: began, Limit: 2}, w.Availability) {
 		n += m.compare(t, p.From.Format("2006-01 ")+p.Fleet, p.From, p.To, out.AsOf, p.Connected, p.Disconnected)
+	}
+	for _, p := range everything(t, wire.ReportQuery{Since: began, Interval: "day", Limit: 7}, w.Availability) {
+		n += m.compare(t, p.From.Format("2006-01-02 ")+p.Fleet, p.From, p.To, out.AsOf, p.Connected, p.Disconnected)
 	}
 	if n != len(m.spent) {
 		t.Fatalf("%d of %d sums are reported", n, len(m.spent))

@@ -70,11 +70,19 @@ func (a *Archive) Proxies(ctx context.Context, tenant string, query wire.ReportQ
 	})
 }
 
-// Availability reports the presence of proxies by fleet and month.
+// Availability reports the presence of proxies by fleet, for each month or day.
 func (a *Archive) Availability(ctx context.Context, tenant string, query wire.ReportQuery) (*wire.Report[wire.ReportedAvailability], error) {
 	q := &reportQuery{query, tenant}
-	q.Interval = "month"
-	if err := q.bound(defaultMonths, maxMonths); err != nil {
+	usual, longest := defaultMonths, maxMonths
+	switch q.Interval {
+	case "", "month":
+		q.Interval = "month"
+	case "day":
+		usual, longest = defaultRange, maxRange
+	default:
+		return nil, fsm.Refusal(fsm.CodeInvalid, "interval: must be day or month")
+	}
+	if err := q.bound(usual, longest); err != nil {
 		return nil, err
 	}
 	return reportPresence(ctx, a, q, "fleet", func(p presence) wire.ReportedAvailability {

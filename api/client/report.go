@@ -41,7 +41,7 @@ func (c *Client) ReportProxies(ctx context.Context, q ReportQuery) (*wire.Report
 	return report[wire.ReportedProxies](ctx, c, "proxies", q)
 }
 
-// ReportAvailability returns one page of monthly fleet availability, newest first.
+// ReportAvailability returns one page of fleet availability by month or day, newest first.
 func (c *Client) ReportAvailability(ctx context.Context, q ReportQuery) (*wire.Report[wire.ReportedAvailability], error) {
 	return report[wire.ReportedAvailability](ctx, c, "availability", q)
 }

@@ -74,8 +74,9 @@ func TestReports(t *testing.T) {
 	const query = "fleet=edge&limit=5&since=2026-11-01T00:00:00Z&until=2026-11-02T00:00:00Z"
 	since := time.Date(2026, 11, 1, 0, 0, 0, 0, time.UTC)
 	for name, more := range map[string]string{
-		"changes": "&kind=k&by=b", "convergence": "", "rejections": "", "proxies": "&interval=month", "availability": "",
-		"metrics": "&name=server.live&proxy=p&labels=a=1&group=proxy&interval=hour",
+		"changes": "&kind=k&by=b", "convergence": "", "rejections": "", "proxies": "&interval=month",
+		"availability": "&interval=day",
+		"metrics":      "&name=server.live&proxy=p&labels=a=1&group=proxy&interval=hour",
 	} {
 		t.Run(name, func(t *testing.T) {
 			s.err = nil
@@ -91,6 +92,8 @@ func TestReports(t *testing.T) {
 				want.Kind, want.By = "k", "b"
 			case "proxies":
 				want.Interval = "month"
+			case "availability":
+				want.Interval = "day"
 			case "metrics":
 				want.Name, want.Proxy, want.Labels, want.Group, want.Interval = "server.live", "p", "a=1", "proxy", "hour"
 			}

@@ -9,7 +9,7 @@ import (
 // usual time.
 type ReportQuery struct {
 	Fleet string
-	// Kind and By select changes. Interval is how proxies ("day" or "month") and
+	// Kind and By select changes. Interval is how proxies and availability ("day" or "month") and
 	// metrics ("minute", "hour" or "day") are summed.
 	Kind, By, Interval string
 	// Name of the metric, which a report of metrics needs. Proxy and Labels
@@ -160,7 +160,7 @@ func (m ReportedMetric) PerSecond() float64 {
 	return 0
 }
 
-// ReportedAvailability is the availability of a fleet in a month.
+// ReportedAvailability is the availability of a fleet in a month or a day.
 type ReportedAvailability struct {
 	From  time.Time `json:"from"`
 	To    time.Time `json:"to"`

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
@@ -38,6 +39,21 @@ func TestReports(t *testing.T) {
 			ecpctl(t, s, "", append(report, "--since", "soon")...).exits(cli.ExitUsage).complains("--since must be a time")
 		})
 	}
+}
+
+func TestAvailabilityByDay(t *testing.T) {
+	t.Parallel()
+	s := newCanned(t)
+	s.onFunc("GET /tenants/default/reports/availability", func(w http.ResponseWriter, r *http.Request, _ []byte) {
+		from := time.Date(2026, 11, 5, 0, 0, 0, 0, time.UTC)
+		row := wire.ReportedAvailability{From: from, To: from.AddDate(0, 0, 1), Fleet: "by-" + r.URL.Query().Get("interval")}
+		reply(w, 200, wire.Report[wire.ReportedAvailability]{Items: []wire.ReportedAvailability{row}})
+	})
+	ecpctl(t, s.url, "", "reports", "availability", "--interval", "day").exits(cli.ExitDone).
+		prints("DAY ", "2026-11-05  2026-11-06T00:00:00Z  by-day")
+	// An older node refuses the parameter, so the default must not be sent.
+	ecpctl(t, s.url, "", "reports", "availability").exits(cli.ExitDone).
+		prints("MONTH ", "2026-11  2026-11-06T00:00:00Z  by- ")
 }
 
 // Each restore is shown once and in its place, although every subject's pages list it.

@@ -53,7 +53,7 @@ func (s *Service) Routes() []rest.Route {
 		{
 			Method: http.MethodGet, Pattern: rest.TenantPath + "/reports/availability", Operation: "reportAvailability",
 			Role: rest.Viewer, Scope: rest.ScopeFleet,
-			Query:  rest.ReadQuery("limit", "cursor", "fleet", "since", "until"),
+			Query:  rest.ReadQuery("interval", "limit", "cursor", "fleet", "since", "until"),
 			Handle: reporting(s, "availability", Archive.Availability),
 		},
 		{

@@ -242,8 +242,8 @@ func reportProxies(env *cli.Env) *cobra.Command {
 		Use:   "proxies",
 		Short: "Show the number of proxies over time, by build and status, newest first",
 		Long: `Show the average number of connected and disconnected proxies for each Envoy build, per day or month
-(UTC). A proxy is counted until its record is deleted or expires. The report covers the last 30 days
-by default, and at most 366 days.`,
+(UTC). A proxy is counted until it is retired, or its record is deleted or expires. The report covers
+the last 30 days by default, and at most 366 days.`,
 		Example: `  ecpctl reports proxies --fleet edge
   ecpctl reports proxies --interval month --since 4320h`,
 		Args: cli.NoArguments,
@@ -272,20 +272,27 @@ func reportAvailability(env *cli.Env) *cobra.Command {
 	var f reportFlags
 	cmd := &cobra.Command{
 		Use:   "availability",
-		Short: "Show the availability of fleets by month, newest first",
-		Long: `Show the percentage of time that a fleet's proxies were connected, per month (UTC). A proxy is
-counted until its record is deleted or expires. The report covers the last year by default, and at
-most five years.`,
+		Short: "Show the availability of fleets by month or day, newest first",
+		Long: `Show the percentage of time that a fleet's proxies were connected, per month or day (UTC). A proxy
+is counted until it is retired, or its record is deleted or expires. By month, the report covers the
+last year by default, and at most five years. By day, it covers the last 30 days by default, and at
+most 366 days.`,
 		Example: `  ecpctl reports availability
+  ecpctl reports availability --interval day --since 2026-11-01 --until 2026-12-01
   ecpctl reports availability --fleet edge --since 4320h -o csv`,
 		Args: cli.NoArguments,
 	}
 	env.WithCSV(cmd, availabilityColumns)
-	f.add(cmd, 0)
+	f.add(cmd, 0).StringVar(&f.q.Interval, "interval", "", "aggregation interval: day or month (default: month)")
+	cli.CompleteFlag(cmd, "interval", cli.OneOf("day month"))
 	cmd.RunE = runReport(env, &f, (*client.Client).ReportAvailability, func(t *cli.Table, page *wire.Report[wire.ReportedAvailability]) {
-		t.Row("MONTH", "THROUGH", "FLEET", "AVAILABILITY", "CONNECTED", "DISCONNECTED")
+		heading, layout := "MONTH", "2006-01"
+		if f.q.Interval == "day" {
+			heading, layout = "DAY", time.DateOnly
+		}
+		t.Row(heading, "THROUGH", "FLEET", "AVAILABILITY", "CONNECTED", "DISCONNECTED")
 		for _, x := range page.Items {
-			t.Row(x.From.UTC().Format("2006-01"), x.To.UTC().Format(time.RFC3339), x.Fleet,
+			t.Row(x.From.UTC().Format(layout), x.To.UTC().Format(time.RFC3339), x.Fleet,
 				decimal(100*x.Availability, 3)+" %", decimal(x.Connected, 1), decimal(x.Disconnected, 1))
 		}
 	})
