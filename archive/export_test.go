@@ -69,6 +69,26 @@ func (a *Archive) Explain(ctx context.Context, report, tenant string, query wire
 	return strings.Join(plan, "\n") + "\n", err
 }
 
+// ExplainHistory returns the plan of the query for a history's first page.
+func (a *Archive) ExplainHistory(ctx context.Context, tenant string, q wire.HistoryQuery) (string, error) {
+	var plan []string
+	err := a.onPool(ctx, beginPage, func(ctx context.Context, tx pgx.Tx) error {
+		r := &reader{tenant: tenant, query: q, tx: tx, st: a.cluster.State()}
+		spans, _, err := r.lineage(ctx)
+		if err != nil {
+			return err
+		}
+		sql, args := r.selectPage(spans[0], maxSeq)
+		rows, err := tx.Query(ctx, "EXPLAIN ANALYZE "+sql, args...)
+		if err != nil {
+			return err
+		}
+		plan, err = pgx.CollectRows(rows, pgx.RowTo[string])
+		return err
+	})
+	return strings.Join(plan, "\n"), err
+}
+
 // MeasureCursor is a cursor of a report of metrics over a time.
 func MeasureCursor(since, until time.Time) string {
 	return encodeCursor(metricCursor{Since: since, Until: until, From: since})

@@ -16,6 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/proxyevent"
 )
 
 // event is an event and its epoch.
@@ -205,7 +206,8 @@ func (r *reader) pending(before, after uint64) error {
 		if ev.Seq >= before {
 			break
 		}
-		if ev.Tenant == r.tenant && r.query.Selects(ev.Fleet, fsm.EventKind(ev), ev.By, timeOf(ev.At)) {
+		selected := ev.Tenant == r.tenant && r.query.Selects(ev.Fleet, fsm.EventKind(ev), ev.By, timeOf(ev.At))
+		if selected && proxyevent.Selects(r.query.Proxy, ev) {
 			found = append(found, ev)
 		}
 	}
@@ -231,6 +233,29 @@ func (r *reader) stored(ctx context.Context, sp span, before uint64) error {
 	if err != nil {
 		return err
 	}
+	sql, args := r.selectPage(sp, before)
+	rows, err := r.tx.Query(ctx, sql, args...)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		ev, err := scanEvent(rows)
+		if err != nil {
+			return err
+		}
+		if !r.add(ev) {
+			return nil
+		}
+	}
+	return rows.Err()
+}
+
+// newestFirst ends the query of selectPage.
+const newestFirst = " ORDER BY seq DESC LIMIT $6"
+
+// selectPage returns the query for a span's matching events below a sequence.
+func (r *reader) selectPage(sp span, before uint64) (string, []any) {
 	args := []any{
 		sp.clusterID, sp.epoch, r.tenant, int64(sp.first), int64(min(sp.through, before-1)), r.query.Limit + 1 - len(r.events),
 	}
@@ -255,21 +280,11 @@ func (r *reader) stored(ctx context.Context, sp span, before uint64) error {
 	if !r.query.Until.IsZero() {
 		where("at <", r.query.Until)
 	}
-	rows, err := r.tx.Query(ctx, sql+" ORDER BY seq DESC LIMIT $6", args...)
-	if err != nil {
-		return err
+	if r.query.Proxy != "" {
+		args = append(args, r.query.Proxy)
+		return pageOfProxy(sql, len(args)), args
 	}
-	defer rows.Close()
-	for rows.Next() {
-		ev, err := scanEvent(rows)
-		if err != nil {
-			return err
-		}
-		if !r.add(ev) {
-			return nil
-		}
-	}
-	return rows.Err()
+	return sql + newestFirst, args
 }
 
 func scanEvent(row pgx.CollectableRow) (event, error) {

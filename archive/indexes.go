@@ -29,6 +29,12 @@ var filterIndexes = []ddl.Index{
 	{Name: "idx_history_kind", Table: "fleet_events", Definition: "(kind, tenant, seq)"},
 	{Name: "idx_history_fleet", Table: "fleet_events", Definition: "(fleet, tenant, seq)"},
 	{Name: "idx_history_by", Table: "fleet_events", Definition: "(left(by, 128), tenant, seq)"},
+	{Name: "idx_history_proxy", Table: "fleet_events", Definition: "(left(" + eventProxy + ", 128), tenant, seq)"},
+	{
+		// This operator class stores hashes. Without fastupdate, no search has to read unsorted entries.
+		Name: "idx_history_proxies", Table: "fleet_events",
+		Definition: "USING gin ((" + eventProxies + ") jsonb_path_ops) WITH (fastupdate = off) WHERE " + isBatch,
+	},
 	{Name: "idx_audit_tenant", Table: "fleet_events", Definition: "(tenant, at) WHERE address <> ''"},
 	{Name: "idx_audit_fleet", Table: "fleet_events", Definition: "(fleet, at) WHERE address <> ''"},
 	{Name: "idx_audit_by", Table: "fleet_events", Definition: "(left(by, 128), at) WHERE address <> ''"},

@@ -156,11 +156,7 @@ func TestFiltersReadFewRows(t *testing.T) {
 	d := unindexed(t, dsn)
 	d.run(modest)
 	buildIndexes(t, dsn)
-	// Sessions report their reads with a delay, so those of the setup could count for a page.
-	d.run("SELECT pg_stat_force_next_flush()")
-	testkit.Until(t, "the sessions of the build have ended", func() bool {
-		return d.text("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend'") == "1"
-	})
+	d.flushSetupReads()
 	w := newLog(t, "c", "e").startReader(dsn)
 	check := func(query any, want int, page func() (int, error)) {
 		t.Helper()
@@ -221,6 +217,16 @@ func TestFiltersReadFewRows(t *testing.T) {
 	if err != nil || len(page.Items) != 1 {
 		t.Errorf("after a rewind: %+v, %v", page, err)
 	}
+}
+
+// flushSetupReads keeps the reads of a test's setup from counting for a page: sessions report their
+// reads with a delay.
+func (d db) flushSetupReads() {
+	d.t.Helper()
+	d.run("SELECT pg_stat_force_next_flush()")
+	testkit.Until(d.t, "the sessions of the build have ended", func() bool {
+		return d.text("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend'") == "1"
+	})
 }
 
 // rowsRead returns how many events and refusals Postgres has read so far.

@@ -153,5 +153,5 @@ type HistoryQuery = wire.HistoryQuery
 // History returns one page of the tenant's past events, newest first.
 func (c *Client) History(ctx context.Context, q HistoryQuery) (*wire.History, error) {
 	return fetch[wire.History](ctx, c, c.ofTenant("history"), queryOf("fleet", q.Fleet, "kind", q.Kind, "by", q.By,
-		"since", instant(q.Since), "until", instant(q.Until), "limit", pageLimit(q.Limit), "cursor", q.Cursor))
+		"proxy", q.Proxy, "since", instant(q.Since), "until", instant(q.Until), "limit", pageLimit(q.Limit), "cursor", q.Cursor))
 }

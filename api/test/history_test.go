@@ -3,11 +3,13 @@ package api_test
 import (
 	"errors"
 	"net/url"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 // TestHistoryWhileTheArchiveIsDown: the nodes answer with what they remember, and say from when on that is all.
@@ -67,4 +69,41 @@ func TestArchiveTimeoutIsNamed(t *testing.T) {
 	if p.Detail != "the archive query timed out" {
 		t.Errorf("got %q", p.Detail)
 	}
+}
+
+// A proxy can move between fleets, and each fleet's viewers see only their part of its history.
+func TestHistoryOfProxy(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withSecret)
+	root := []string{"Authorization", mint(t, "root", "", "admin")}
+	ann := []string{"Authorization", mint(t, "ann", "default", "viewer", func(c *api.Claims) { c.Fleet = "edge" })}
+	var batch uint64
+	send := func(proxyReport *fsmpb.ProxyReport) {
+		batch++
+		report(t, r.ledger, batch, proxyReport)
+	}
+	for i, visit := range []struct{ id, fleet string }{{"p1", "edge"}, {"p10", "edge"}, {"p1", "mesh"}} {
+		stream := uint64(i + 1)
+		connected := &fsmpb.ProxyReport_Connected_{Connected: &fsmpb.ProxyReport_Connected{Fleet: visit.fleet}}
+		disconnected := &fsmpb.ProxyReport_Disconnected_{Disconnected: &fsmpb.ProxyReport_Disconnected{}}
+		send(&fsmpb.ProxyReport{Tenant: "default", Id: visit.id, Stream: stream, Report: connected})
+		send(&fsmpb.ProxyReport{Tenant: "default", Id: visit.id, Stream: stream, Report: disconnected})
+	}
+
+	const path = "/api/v1/tenants/default/history?proxy=p1"
+	wantFleets := func(query string, who []string, want ...string) {
+		t.Helper()
+		var fleets []string
+		for _, ev := range decoded[wire.History](r.get(path+query, who...), 200).Items {
+			fleets = append(fleets, ev.Fleet)
+		}
+		if !slices.Equal(fleets, want) {
+			t.Errorf("%q: events in %v, want %v", query, fleets, want)
+		}
+	}
+	wantFleets("", root, "mesh", "mesh", "edge", "edge")
+	wantFleets("&kind=proxy_connected", root, "mesh", "edge")
+	wantFleets("&fleet=edge", ann, "edge", "edge")
+	r.get(path, ann...).refused(wire.CodeForbidden)
+	r.get(path+"&fleet=mesh", ann...).refused(wire.CodeFleetNotFound)
 }

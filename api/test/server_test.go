@@ -175,9 +175,9 @@ func TestHistoryFromArchive(t *testing.T) {
 	a := &past{}
 	r := newRig(t, func(_ *rig, _ *api.Config, d *api.Deps) { d.Archive = a })
 	const path = "/api/v1/tenants/default/history"
-	got := decoded[wire.History](r.get(path+"?fleet=edge&kind=k&by=b&limit=5&since=2026-11-01T00:00:00Z"), 200)
+	got := decoded[wire.History](r.get(path+"?fleet=edge&kind=k&by=b&proxy=p&limit=5&since=2026-11-01T00:00:00Z"), 200)
 	want := wire.HistoryQuery{
-		Fleet: "edge", Kind: "k", By: "b", Limit: 5, Since: time.Date(2026, 11, 1, 0, 0, 0, 0, time.UTC),
+		Fleet: "edge", Kind: "k", By: "b", Proxy: "p", Limit: 5, Since: time.Date(2026, 11, 1, 0, 0, 0, 0, time.UTC),
 	}
 	if got.Source != "archive" || len(got.Items) != 1 || a.tenant != "default" || a.asked != want {
 		t.Errorf("history: %+v, asked %+v", got, a.asked)

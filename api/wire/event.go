@@ -14,9 +14,11 @@ type HistoryQuery struct {
 	Limit int
 	// Cursor is the Next of the page before.
 	Cursor string
+	// Proxy selects the events that concern the proxy with this ID, alone or in a batch.
+	Proxy string
 }
 
-// Selects reports whether an event is asked for.
+// Selects reports whether an event is asked for. It ignores Proxy, which needs the event's data.
 func (q HistoryQuery) Selects(fleet, kind, by string, at time.Time) bool {
 	return (q.Fleet == "" || q.Fleet == fleet) && (q.Kind == "" || q.Kind == kind) && (q.By == "" || q.By == by) &&
 		(q.Since.IsZero() || !at.Before(q.Since)) && (q.Until.IsZero() || at.Before(q.Until))

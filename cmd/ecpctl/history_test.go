@@ -32,3 +32,23 @@ func TestHistoryWhileTheArchiveIsDown(t *testing.T) {
 		t.Errorf("printed %s", r.out)
 	}
 }
+
+func TestHistoryOfProxy(t *testing.T) {
+	t.Parallel()
+	c := newCanned(t)
+	c.onFunc("GET /tenants/default/history", func(w http.ResponseWriter, r *http.Request, _ []byte) {
+		page := wire.History{Source: wire.SourceArchive}
+		if r.URL.Query().Get("proxy") == "a&b" {
+			page.Items = []wire.Event{
+				{Seq: 4, Kind: "rollout_moved", Data: []byte(`{"proxies": 2, "step": 1, "steps": 2, "to": 3}`)}, // not a batch
+				{Seq: 3, Kind: "proxies_retired", Data: []byte(`{"proxies": ["c", "d", "e", "a&b"]}`)},
+				{Seq: 2, Kind: "proxies_retired", Data: []byte(`{"proxies": ["a&b"]}`)},
+				{Seq: 1, Kind: "proxy_connected", Data: []byte(`{"proxy": "a&b", "stream": {"node": "n1"}}`)},
+			}
+		}
+		reply(w, http.StatusOK, page)
+	})
+	ecpctl(t, c.url, "", "history", "--proxy", "a&b").exits(cli.ExitDone).
+		prints("proxies_retired  4 proxies", "proxies_retired  proxy a&b", "proxy_connected  proxy a&b, node n1").
+		prints("revision 3, step 1 of 2\n")
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/proxyevent"
 )
 
 // Kinds of cursors. A list goes on where it began.
@@ -37,7 +38,8 @@ func (s *Service) listHistory(c *rest.Call, st *fsm.State) (any, error) {
 		return nil, err
 	}
 	q := wire.HistoryQuery{
-		Fleet: c.Query.Get("fleet"), Kind: c.Query.Get("kind"), By: c.Query.Get("by"), Cursor: p.After, Limit: p.Limit,
+		Fleet: c.Query.Get("fleet"), Kind: c.Query.Get("kind"), By: c.Query.Get("by"), Proxy: c.Query.Get("proxy"),
+		Cursor: p.After, Limit: p.Limit,
 	}
 	if q.Since, err = c.QueryTime("since"); err != nil {
 		return nil, err
@@ -110,7 +112,8 @@ func RecentHistory(st *fsm.State, tenant string, q wire.HistoryQuery) (*wire.His
 		if before > 0 && ev.GetSeq() >= before {
 			break
 		}
-		if ev.GetTenant() == tenant && q.Selects(ev.GetFleet(), fsm.EventKind(ev), ev.GetBy(), time.Unix(0, ev.GetAt())) {
+		selected := ev.GetTenant() == tenant && q.Selects(ev.GetFleet(), fsm.EventKind(ev), ev.GetBy(), time.Unix(0, ev.GetAt()))
+		if selected && proxyevent.Selects(q.Proxy, ev) {
 			events = append(events, ev)
 		}
 	}

@@ -14,7 +14,7 @@ func (s *Service) Routes() []rest.Route {
 		{
 			Method: http.MethodGet, Pattern: rest.TenantPath + "/history", Operation: "listHistory",
 			Role: rest.Viewer, Scope: rest.ScopeFleet,
-			Query: rest.ListQuery("fleet", "kind", "by", "since", "until"), Handle: read(s.listHistory),
+			Query: rest.ListQuery("fleet", "kind", "by", "proxy", "since", "until"), Handle: read(s.listHistory),
 		},
 		{
 			Method: http.MethodGet, Pattern: rest.TenantPath + "/events", Operation: "streamEvents",

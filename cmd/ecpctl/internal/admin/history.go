@@ -27,6 +27,7 @@ func HistoryCommand(env *cli.Env) *cobra.Command {
 unreachable, show the recent events that the control plane keeps in memory, and report how far
 back that history is complete.`,
 		Example: `  ecpctl history --fleet edge
+  ecpctl history --proxy edge-1
   ecpctl history --kind revision_created --by alice --since tuesday
   ecpctl history --since 2026-11-01 --until 2026-12-01 --limit 0 -o json`,
 		Args: cli.NoArguments,
@@ -36,6 +37,7 @@ back that history is complete.`,
 	cli.AddCheckedFleetFlag(cmd, &q.Fleet, "show only events for this fleet")
 	flags.StringVar(&q.Kind, "kind", "", "show only this kind of event, such as revision_created or proxy_rejected")
 	flags.StringVar(&q.By, "by", "", byUsage("events"))
+	flags.StringVar(&q.Proxy, "proxy", "", "show only events for the proxy with this `ID`, even if it was deleted")
 	flags.StringVar(&since, "since", "", sinceUsage)
 	flags.StringVar(&until, "until", "", untilUsage)
 	flags.IntVar(&q.Limit, "limit", 20, "maximum number of events to show; 0 shows all")
@@ -106,6 +108,8 @@ type eventData struct {
 	} `json:"services"`
 	Proxy  string `json:"proxy"`
 	Reason string `json:"reason"`
+	// Proxies has the IDs of a batch. A rollout has a number instead, which leaves it empty.
+	Proxies []string `json:"proxies"`
 	// Events of members and leaders.
 	Node    string `json:"node"`
 	Role    string `json:"role"`
@@ -187,6 +191,8 @@ func describeEvent(e wire.Event) string {
 	}
 	add(len(d.Services) > maxNamed, "%d more", len(d.Services)-maxNamed)
 	add(d.Proxy != "", "proxy %s", d.Proxy)
+	add(len(d.Proxies) == 1, "proxy %s", strings.Join(d.Proxies, ""))
+	add(len(d.Proxies) > 1, "%d proxies", len(d.Proxies))
 	add(e.Kind == "agent_drained" && !d.Drained, "undrained")
 	add(d.Stream.Node != "", "node %s", d.Stream.Node)
 	add(d.Node != "", "node %s", d.Node)
