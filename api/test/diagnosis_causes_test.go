@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api"
+	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/diagnosis"
+	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
 func TestProblemsNameUnknownCodes(t *testing.T) {
@@ -115,4 +117,31 @@ func TestSiteShowsExpiredClientCA(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestIgnoredCertificateDoesNotHideItsSite(t *testing.T) {
+	t.Parallel()
+	x := newInstallation(t)
+	x.patchSite("?create=true", secureSite).is(200)
+	x.connectProxy()
+	x.failOrder("app.example.com")
+	f, _ := x.ledger.state().Fleet("default", "edge")
+	x.server.ExchangeJudgements(&trafficpb.Query{Tenant: "default", Judgements: []*trafficpb.Judgement{{
+		Fleet: "edge", CreatedIndex: f.GetCreatedIndex(),
+		Outages: []*trafficpb.Outage{{Site: "app.example.com", Cause: "it has expired", Origin: uint32(sitelist.FromCertificate)}},
+	}}})
+	const certificate, site = "critical CertificateFailing app.example.com", "critical SiteFailing app.example.com"
+	contains(t, x.get(problemsPath).lists(certificate), "this breaks app.example.com")
+	x.get(problemsPath + "?ignore=CertificateFailing").lists(site)
+	x.get(problemsPath + "?ignore=CertificateFailing=app.example.com").lists(site)
+	x.get(problemsPath + "?ignore=CertificateFailing=other.example.com").lists(certificate)
+	x.get(problemsPath + "?ignore=CertificateFailing&ignore=SiteFailing").lists()
+}
+
+func TestIdleSiteWithoutEndpointsIsDegraded(t *testing.T) {
+	t.Parallel()
+	x := newInstallation(t)
+	x.change(web, rawSites("shop"))
+	x.connectProxy()
+	contains(t, x.get(problemsPath).lists("note SiteDegraded *", "note SiteDegraded shop.test"), "has no endpoints yet")
 }

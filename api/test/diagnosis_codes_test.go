@@ -42,6 +42,15 @@ var problemCases = map[diagnosis.Code]problemCase{
 	diagnosis.NodeNotReady: {"warning", "cluster", func(x *installation) {
 		x.report.Nodes[1] = &fsmpb.NodeReport{Id: "n2", Reachable: true, Reason: "catching up"}
 	}},
+	diagnosis.TwoVoters: {"note", "cluster", func(x *installation) {
+		x.report.Nodes = append(x.report.Nodes, &fsmpb.NodeReport{Id: "n3", Healthy: true, SupportedLevel: fsm.SupportedLevel})
+		x.report.Nodes[0].Voter = true
+		x.get(problemsPath).lists()
+		x.report.Nodes[1].Voter = true
+		x.report.Nodes[2].Voter = true
+		x.get(problemsPath).lists()
+		x.report.Nodes[2].Voter = false
+	}},
 	diagnosis.NotChecked: {"note", "cluster", func(x *installation) {
 		x.nodes["n2"] = diagnosis.Node{Older: true}
 	}},
@@ -193,6 +202,7 @@ var problemCases = map[diagnosis.Code]problemCase{
 		}}})
 	}},
 	diagnosis.BackendUnreachable: siteNote("sites probe shop.test", sitelist.BackendUnreachable),
+	diagnosis.SiteDegraded:       siteNote("sites shop.test", sitelist.SiteDegraded),
 	diagnosis.SiteSlow:           siteNote("sites probe shop.test", sitelist.SiteSlow),
 	diagnosis.TrafficErrors:      siteNote("sites shop.test", sitelist.SiteErrors),
 	diagnosis.StreamRouteFailing: {"critical", "explain", func(x *installation) {

@@ -75,6 +75,7 @@ func TestProblemsOfProxies(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, withoutNetwork, withEnvoy, new(diagnosed).install).withFleet()
+		r.putWebEndpoint()
 		r.change(web, rawSites("shop", "blog"))
 		r.get(problemsPath).lists("note NoProxies edge")
 		connect(t, r.ledger, "default", "edge", "p1", "10.0.0.1:1", 1)

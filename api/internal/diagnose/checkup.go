@@ -47,6 +47,8 @@ type checkup struct {
 	onlyTenant    string
 	onlyUpgrade   bool
 	skipInventory bool
+	// ignore has the caller's patterns of the form CODE[=SUBJECT].
+	ignore []string
 
 	checked wire.StatusChecked
 	agents  agentstatus.Reports
@@ -77,6 +79,7 @@ func (s *Service) getStatus(c *rest.Call, st *fsm.State) (any, error) {
 	if k.onlyTenant != "" && len(k.tenants(c.Ctx)) == 0 {
 		return nil, rest.TenantNotFound(k.onlyTenant)
 	}
+	k.ignore = c.Query["ignore"]
 	k.onlyUpgrade = c.Query.Has("only")
 	if k.onlyUpgrade && c.Query.Get("only") != "upgrade" {
 		return nil, problem.InvalidParameter("only", `must be "upgrade"`)
@@ -93,7 +96,7 @@ func (s *Service) getStatus(c *rest.Call, st *fsm.State) (any, error) {
 		s.node.Log.Info("probing idle sites", "by", c.Principal.Shown(), "address", c.Address, "request_id", c.ID)
 		k.probeIdleSites(c.Ctx)
 	}
-	return k.statusJSON(c.Query["ignore"]), nil
+	return k.statusJSON(), nil
 }
 
 // WatchProblems keeps the metric ecp_problem current, and logs its changes, until ctx ends. Only the
@@ -192,16 +195,18 @@ func (t *tenantCheckup) ecpctl(args ...string) string {
 	return line
 }
 
-func (k *checkup) statusJSON(ignore []string) *wire.Status {
+func (k *checkup) ignores(p *diagnosis.Problem) bool { return slices.ContainsFunc(k.ignore, p.Matches) }
+
+func (k *checkup) statusJSON() *wire.Status {
 	k.Sort()
 	out := &wire.Status{Problems: []wire.StatusProblem{}, Notes: []wire.StatusProblem{}, Checked: k.checked}
-	out.UnknownCodes = k.UnknownCodes(ignore)
+	out.UnknownCodes = k.UnknownCodes(k.ignore)
 	for _, p := range k.List {
 		item := wire.StatusProblem{
 			Code: string(p.Code), Severity: p.Severity.String(), Tenant: p.Subject.Tenant, Fleet: p.Subject.Fleet,
 			Subject: p.Subject.Name, Cause: p.Cause, Next: p.Next,
 		}
-		switch ignored := slices.ContainsFunc(ignore, p.Matches); {
+		switch ignored := k.ignores(p); {
 		case p.Severity == diagnosis.Note:
 			if !ignored && len(out.Notes) < maxListedProblems {
 				out.Notes = append(out.Notes, item)

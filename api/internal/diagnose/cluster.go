@@ -41,6 +41,7 @@ func (k *checkup) checkCluster(ctx context.Context) *fsmpb.ClusterReport {
 		return report
 	}
 	k.checkLeader(report)
+	k.checkVoters(report)
 	k.refusals = map[diagnosis.Subject]diagnosis.Finding{}
 	for _, n := range report.GetNodes() {
 		k.checkNode(n, nodes[n.GetId()], hasLeader(report))
@@ -102,6 +103,20 @@ func (k *checkup) checkLeader(report *fsmpb.ClusterReport) {
 	k.Add(diagnosis.NoLeader, diagnosis.Cluster(), cause, showCluster)
 	k.Add(diagnosis.NotChecked, diagnosis.Cluster(),
 		"without a leader, backups and the archive are not checked, and the other results may be out of date", showCluster)
+}
+
+// checkVoters notes a cluster with two voters. It tolerates no failure, and has two nodes that can fail.
+func (k *checkup) checkVoters(report *fsmpb.ClusterReport) {
+	var voters []string
+	for _, n := range report.GetNodes() {
+		if n.GetVoter() {
+			voters = append(voters, n.GetId())
+		}
+	}
+	if len(voters) == 2 {
+		cause := fmt.Sprintf("only %s and %s are voters, so writes fail if either stops; add a third node", voters[0], voters[1])
+		k.Add(diagnosis.TwoVoters, diagnosis.Cluster(), cause, showCluster)
+	}
 }
 
 func (k *checkup) checkNode(n *fsmpb.NodeReport, details diagnosis.Node, withLeader bool) {

@@ -21,13 +21,14 @@ import (
 // idleProbeTimeout limits the probes of all tenants together, and leaves time for the response.
 const idleProbeTimeout = 20 * time.Second
 
-// addSites lists the problems of sites and stream routes. Those with a listed cause make it critical instead.
+// addSites lists the problems of sites and stream routes. Those with a listed cause make it critical
+// instead, unless the caller ignores that cause.
 func (t *tenantCheckup) addSites(ctx context.Context, report sitelist.Report) {
 	t.checked.Sites += report.Sites
 	t.addSiteNotes(report)
 	affected := map[*diagnosis.Problem][]string{}
 	for _, p := range report.Problems {
-		if cause := t.listedCause(ctx, p); cause != nil {
+		if cause := t.listedCause(ctx, p); cause != nil && !t.ignores(cause) {
 			affected[cause] = append(affected[cause], p.Subject)
 			continue
 		}

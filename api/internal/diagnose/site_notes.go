@@ -30,7 +30,7 @@ func (t *tenantCheckup) addSiteNotes(report sitelist.Report) {
 	if len(listed) == 0 {
 		return
 	}
-	codes := []diagnosis.Code{diagnosis.BackendUnreachable, diagnosis.SiteSlow, diagnosis.TrafficErrors}
+	codes := []diagnosis.Code{diagnosis.BackendUnreachable, diagnosis.SiteDegraded, diagnosis.SiteSlow, diagnosis.TrafficErrors}
 	isReplaced := func(p *diagnosis.Problem) bool { return slices.Contains(codes, p.Code) && listed[p.Subject] }
 	t.List = append(slices.DeleteFunc(t.List, isReplaced), notes...)
 }
@@ -41,6 +41,8 @@ func (t *tenantCheckup) describeSiteNote(p sitelist.Problem) (_ diagnosis.Code, 
 		return diagnosis.BackendUnreachable, t.ecpctl("sites", "probe", p.Subject, "--fleet", p.Fleet)
 	case sitelist.SiteSlow:
 		return diagnosis.SiteSlow, t.ecpctl("sites", "probe", p.Subject, "--fleet", p.Fleet)
+	case sitelist.SiteDegraded:
+		return diagnosis.SiteDegraded, t.ecpctl("sites", p.Subject, "--fleet", p.Fleet)
 	case sitelist.BackendErrors:
 		return diagnosis.TrafficErrors, t.ecpctl("top", "--fleet", p.Fleet, "--window", "5m")
 	}

@@ -26,6 +26,8 @@ type Alarms struct {
 	sites map[string]*alarm // only those that have had requests
 	// excused has the reasons of the sites that are failing without being down.
 	excused map[string]string
+	// degraded has the reasons of the sites that are degraded whatever their traffic.
+	degraded map[string]string
 }
 
 // alarm outlasts the nodes' history, so that only a success ends an outage.
@@ -101,9 +103,14 @@ func (a *Alarms) noteProbe(host, rule string, repaired bool) {
 func (a *Alarms) Update(l *Live, sites []*explain.Site) (down []string) {
 	slot, next := traffic.TimelineSlot(l.Now), make(map[string]*alarm, len(a.sites))
 	a.excused = map[string]string{}
+	a.degraded = map[string]string{}
 	for _, site := range sites {
+		f := l.fault(site)
+		if f.health == wire.TrafficDegraded {
+			a.degraded[site.Host] = f.reason
+		}
 		if a.sites[site.Host] == nil && l.isIdle(site) {
-			if f := l.fault(site); f.pending {
+			if f.pending {
 				a.excused[site.Host] = f.reason
 			} else if f.health == wire.TrafficFailing {
 				down = append(down, site.Host)
@@ -136,7 +143,6 @@ func (a *Alarms) Update(l *Live, sites []*explain.Site) (down []string) {
 		if x != (alarm{}) {
 			next[site.Host] = new(x)
 		}
-		f := l.fault(site)
 		// In panic mode, Envoy uses unhealthy endpoints. A new site waits for its certificate.
 		excused := f.backend && t.Latest.Successes > 0 || f.pending && !x.succeeded
 		if x.raised || f.health == wire.TrafficFailing && !excused {

@@ -91,6 +91,10 @@ func TestHarmlessFailures(t *testing.T) {
 		"the end of a peak": {func(s *simulation) {
 			s.succeed("a", 1)
 			s.fail(.1)
+		}, []ProblemKind{SiteDegraded}},
+		"rare errors": {func(s *simulation) {
+			usual(s)
+			s.fail(.05)
 		}, nil},
 		"a flood at the end of a peak": {func(s *simulation) {
 			s.succeed("a", 1)
@@ -104,7 +108,7 @@ func TestHarmlessFailures(t *testing.T) {
 		"a dead mirror": {func(s *simulation) {
 			usual(s)
 			s.refuse("mirror")
-		}, nil},
+		}, []ProblemKind{SiteDegraded}},
 		"a cluster in the bootstrap": {func(s *simulation) {
 			s.stored = nil
 			s.missCluster()
@@ -118,7 +122,7 @@ func TestHarmlessFailures(t *testing.T) {
 		"most requests connect on another node": {func(s *simulation) {
 			s.refuse("b")
 			s.proxies[1].count("b", 9, traffic.Attempts, traffic.Responses2xx)
-		}, nil},
+		}, []ProblemKind{SiteDegraded}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for offset := 0; offset < 30; offset += 7 {

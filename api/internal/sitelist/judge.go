@@ -76,7 +76,7 @@ func (j *Judge) Update(l *Live, f *fsmpb.Fleet, list *explain.SiteList) {
 	calm := findings == 0 && len(l.Listeners.byName) == 0 && !l.Routes.HasClusters()
 	for _, site := range list.Sites {
 		down := false
-		if !calm || !l.isIdle(site) {
+		if !calm || !l.isIdle(site) || j.alarms.degraded[site.Host] != "" {
 			if f.GetSettings().GetProbe() != fsmpb.FleetSettings_PROBE_OFF {
 				if own := l.updateSuspects(site, suspects[site.Host]); own != nil {
 					j.suspects[site.Host] = own

@@ -31,7 +31,27 @@ func (j *Judge) note(l *Live, site *explain.Site, troubled bool) *trafficpb.Note
 			return note(kind, cause)
 		}
 	}
+	if reason := j.whyDegraded(l, site); reason != "" {
+		return note(SiteDegraded, "the site is degraded: "+reason)
+	}
 	return nil
+}
+
+// whyDegraded returns the reason for which a site's health is degraded, or "".
+func (j *Judge) whyDegraded(l *Live, site *explain.Site) string {
+	if reason := j.alarms.degraded[site.Host]; reason != "" {
+		return reason
+	}
+	if f := cmp.Or(l.listenerFault(site), l.redirectFault(site)); f.health == wire.TrafficDegraded {
+		return f.reason
+	}
+	if site.Maintenance || l.isIdle(site) {
+		return ""
+	}
+	if row := l.figures(site, site.Statistics, l.Log.Sites[site.Host]); row.Health == wire.TrafficDegraded {
+		return row.Reason
+	}
+	return ""
 }
 
 // notableErrors describes the errors of a site or of its first rule with many. The cause may be empty.

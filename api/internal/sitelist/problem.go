@@ -53,6 +53,8 @@ const (
 	SiteSlow
 	// BackendUnreachable means that the last probe could not connect to one of a site's backends.
 	BackendUnreachable
+	// SiteDegraded means that the site's health is degraded, and that no other note says why.
+	SiteDegraded
 )
 
 // Origin is the kind of a problem's cause. Nodes exchange these numbers, so only append.

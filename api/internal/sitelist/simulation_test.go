@@ -174,7 +174,8 @@ func (s *simulation) update() {
 	s.judge.Record(slices.Repeat([]preflight.TargetResult{s.probe}, len(targets)))
 	l.Judgement = s.last
 	row := l.Site(s.site)
-	unlisted := row.Health == wire.TrafficFailing && len(s.last.Outages)+len(s.last.Notes) == 0
+	unwell := row.Health == wire.TrafficFailing || row.Health == wire.TrafficDegraded
+	unlisted := unwell && len(s.last.Outages)+len(s.last.Notes) == 0
 	if unlisted || s.isDown() && rank(row.Health) >= rank(wire.TrafficNoData) {
 		s.t.Fatalf("second %d: the row %+v contradicts %v", s.second, row, s.last)
 	}
