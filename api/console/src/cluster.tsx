@@ -39,11 +39,15 @@ export function ClusterPage() {
   );
 }
 
+export function NodeState({ node: n }: { node: Node }) {
+  return <Badge state={n.healthy ? "healthy" : "unhealthy"}>{n.draining ? "draining" : n.stale ? "serving stale state" : n.healthy ? "healthy" : "unhealthy"}</Badge>;
+}
+
 function NodeRow({ node: n, index }: { node: Node; index: number }) {
   return (
     <tr>
       <td>{n.id}{n.leader && <small> leader</small>}{n.role !== "voter" && <small> non-voter</small>}</td>
-      <td><Badge state={n.healthy ? "healthy" : "unhealthy"}>{n.draining ? "draining" : n.stale ? "serving stale state" : n.healthy ? "healthy" : "unhealthy"}</Badge>{n.reason && <small> {n.reason}</small>}
+      <td><NodeState node={n} />{n.reason && <small> {n.reason}</small>}
         {n.certificate_expiry && Date.parse(n.certificate_expiry) < Date.now() + week && <div><Badge state="overdue">certificate expires {new Date(n.certificate_expiry).toLocaleString()}</Badge></div>}
       </td>
       <td>{n.streams}</td>

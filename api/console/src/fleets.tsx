@@ -1,6 +1,6 @@
 // The fleets of a tenant, those that need somebody first.
 import { get, path, Problem, query } from "./api";
-import { Advice, FleetHealth, MissingNodes, rates, severity, useLive } from "./health";
+import { FleetHealth, MissingMetrics, MissingNodes, rates, severity, useLive } from "./health";
 import { useData } from "./live";
 import { backendName } from "./names";
 import { Ago, Badge, Command, count, Pager, Trouble, usePages, useTitle } from "./parts";
@@ -15,7 +15,7 @@ const pageSize = 50;
 export function changes(f: Fleet): boolean { return f.state === "Progressing" && f.connected > 0; }
 
 // Nodes of earlier versions may answer while a cluster is updated. They list fleets only by name.
-async function read(url: string, signal: AbortSignal): Promise<FleetList> {
+export async function readFleets(url: string, signal: AbortSignal): Promise<FleetList> {
   try {
     return await get(url, signal);
   } catch (e) {
@@ -29,7 +29,7 @@ export function Fleets({ tenant }: { tenant: string }) {
   useTitle("Fleets");
   const search = searched(), pages = usePages(search);
   const url = query(path("tenants", tenant, "fleets"), { search, order: "attention", limit: pageSize, cursor: pages.cursor });
-  const { data, error } = useData<FleetList>(url, { busy: ({ items }) => items.some(changes), read });
+  const { data, error } = useData<FleetList>(url, { busy: ({ items }) => items.some(changes), read: readFleets });
   const names = data?.items.slice(0, pageSize).map((f) => f.name).sort() ?? [], base = path("tenants", tenant, "traffic");
   const { data: live, error: noTraffic } = useLive<TrafficSummaries>(names.length ? query(base, { fleets: names.join(",") }) : "");
   const trafficOf = (f: Fleet) => live?.items.find((t) => t.fleet === f.name);
@@ -58,6 +58,7 @@ export function Fleets({ tenant }: { tenant: string }) {
           <tbody>{fleets.map((f) => <Row key={f.name} tenant={tenant} fleet={f} traffic={trafficOf(f)} missing={live?.missing} />)}</tbody>
         </table>
       )}
+      <MissingMetrics of={live?.items} />
       <Pager pages={pages} next={data?.next} />
       <Command text="ecpctl get fleets" />
     </main>
@@ -70,8 +71,7 @@ function Row({ tenant, fleet: f, traffic: t, missing }: { tenant: string; fleet:
       <td><a href={link(tenant, "fleets", f.name)}>{f.name}</a></td>
       <td>
         {t ? <FleetHealth traffic={t} missing={missing} /> : "–"} {t && <small class="whole">{rates(t)}</small>}
-        {t?.reason && (severity(t.health) > 0 ? <small class="reason"><a href={link(tenant, "fleets", f.name, "routes")}>{backendName(t.reason)}</a></small>
-          : t.health === "no_data" && f.connected > 0 && <small class="advice"><Advice text={t.reason} /></small>)}
+        {t?.reason && severity(t.health) > 0 && <small class="reason"><a href={link(tenant, "fleets", f.name, "routes")}>{backendName(t.reason)}</a></small>}
       </td>
       <td><FleetState fleet={f} />{f.reason && <small class="reason">{f.reason}</small>}{f.needs_retranslation && <small class="reason">needs retranslation</small>}</td>
       <td class="medium">

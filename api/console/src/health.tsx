@@ -1,7 +1,7 @@
 // Traffic health: how to read it, and how every page words it.
 import { path } from "./api";
 import { useData, type Data } from "./live";
-import { Badge, count } from "./parts";
+import { Badge, count, few } from "./parts";
 import type { ClusterTraffic, FleetTraffic, ListenerTraffic, MissingNode, SiteTraffic, TrafficHealth, TrafficSummary } from "./wire";
 
 /** The figures that clusters and listeners have in common. */
@@ -62,6 +62,15 @@ export function MissingNodes({ missing }: { missing?: MissingNode[] }) {
   return <>{missing?.map((m) => (
     <p key={m.node}><Badge state="absent">Traffic on node {m.node} is not included:</Badge> {m.reason}.</p>
   ))}</>;
+}
+
+/** Says why fleets with proxies have no traffic data, once for each reason. */
+export function MissingMetrics({ of = [] }: { of?: TrafficSummary[] }) {
+  const silent = of.filter((t) => t.health === "no_data" && t.connected_proxies > 0 && t.reason);
+  return <>{[...new Set(silent.map((t) => t.reason))].map((reason) => {
+    const fleets = silent.filter((t) => t.reason === reason).map((t) => t.fleet);
+    return <details key={reason} class="hint"><summary>No metrics from the proxies of {few(fleets)}</summary><Advice text={reason!} /></details>;
+  })}</>;
 }
 
 /** Says what the traffic figures of a fleet lack, and how to get it. */

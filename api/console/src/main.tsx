@@ -15,6 +15,8 @@ import { FleetPage } from "./fleet";
 import { Fleets } from "./fleets";
 import { follow, useData } from "./live";
 import { Expired, Login, NoAccount, NoRole } from "./login";
+import { Overview } from "./overview";
+import { ProxiesPage } from "./proxies";
 import { ProxyPage } from "./proxy";
 import { Requests } from "./requests";
 import { go, link, parameters, route } from "./route";
@@ -34,10 +36,10 @@ function Root() {
 function App() {
   const { data: user, error, reload } = useData<Whoami>(path("whoami"));
   useEffect(() => { reload(); }, [sessionToken.value]);
-  const [tenant = "", page = "sites", name = "", part = "", action = ""] = route.value;
+  const [tenant = "", page = "overview", name = "", part = "", action = ""] = route.value;
   useEffect(() => {
     me.value = user;
-    if (user?.grants.length && !tenant) go(link(user.tenant === "*" ? "default" : user.tenant, "sites"));
+    if (user?.grants.length && !tenant) go(link(user.tenant === "*" ? "default" : user.tenant, "overview"));
   }, [user, tenant]);
   // Who may see only some fleets of the tenant has no stream of all its events; pages then ask again and again.
   const seesAll = user?.grants.some((g) => !g.fleet && (!g.tenant || g.tenant === tenant));
@@ -52,8 +54,9 @@ function App() {
     <>
       <header>
         <a class="skip" href={location.hash} onClick={skipToContent}>Skip to content</a>
-        <a class="brand" aria-label="envoy-control-plane" href={link(tenant, "sites")}><img src="/console/icon.svg" alt="" /><span>envoy-control-plane</span></a>
+        <a class="brand" aria-label="envoy-control-plane" href={link(tenant, "overview")}><img src="/console/icon.svg" alt="" /><span>envoy-control-plane</span></a>
         <nav aria-label="Pages">
+          <Tab tenant={tenant} to="overview" now={page}>Overview</Tab>
           <Tab tenant={tenant} to="sites" now={page.replace("new-site", "sites")}>Sites</Tab>
           <Tab tenant={tenant} to="requests" now={page}>Requests</Tab>
           <Tab tenant={tenant} to="fleets" now={page}>Fleets</Tab>
@@ -90,6 +93,8 @@ function skipToContent(e: Event) {
 }
 
 function Page({ tenant, page, name, part, action }: { tenant: string; page: string; name: string; part: string; action: string }) {
+  if (page === "overview") return <Overview key={tenant} tenant={tenant} />;
+  if (page === "proxies" && !name) return <ProxiesPage tenant={tenant} />;
   if (page === "sites" && part && action === "edit") return <EditSite key={`${tenant}/${part}`} tenant={tenant} fleet={name} host={part} />;
   if (page === "sites" && part) return <SitePage key={part} tenant={tenant} fleet={name} host={part} />;
   if (page === "new-site") return <NewSite key={tenant} tenant={tenant} />;
@@ -117,7 +122,7 @@ function Tenants({ now }: { now: string }) {
   const { data } = useData<TenantList>(path("tenants") + "?limit=1000");
   if (!data || data.items.length < 2) return null;
   return (
-    <select aria-label="Tenant" value={now} onChange={(e) => go(link(e.currentTarget.value, "sites"))}>
+    <select aria-label="Tenant" value={now} onChange={(e) => go(link(e.currentTarget.value, "overview"))}>
       {data.items.map((t) => <option key={t.name}>{t.name}</option>)}
     </select>
   );

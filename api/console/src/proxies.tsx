@@ -1,17 +1,35 @@
 // Lists of proxies, page by page, and what they reject.
 import { path, query } from "./api";
 import { useData } from "./live";
-import { Ago, Badge, Command, count, Pager, Trouble, usePages, word } from "./parts";
-import { link, parameters, setParameter } from "./route";
+import { Ago, Badge, Command, count, Pager, Trouble, usePages, useTitle, word } from "./parts";
+import { link, parameters, route, setParameter } from "./route";
 import { searched, SearchField } from "./search";
 import type { Proxy, ProxyList, RejectionGroupList } from "./wire";
 
 const pageSize = 50;
 
-export function FleetProxies({ tenant, fleet }: { tenant: string; fleet: string }) {
+const statuses = ["connected", "synced", "pending", "rejected", "disconnected"];
+
+/** The exact filters of the API. An empty value selects the proxies without such a value. */
+const exactFilters = ["fleet", "zone", "build", "node", "revision", "label"];
+
+type Filter = [name: string, value: string];
+
+/** The proxies of all fleets. The counts of the Overview link here. */
+export function ProxiesPage({ tenant }: { tenant: string }) {
+  useTitle("Proxies");
+  return <main><h1>Proxies</h1><FleetProxies tenant={tenant} /></main>;
+}
+
+/** Lists the proxies that the filters in the address select, in one fleet or in all. */
+export function FleetProxies({ tenant, fleet }: { tenant: string; fleet?: string }) {
   const search = searched(), status = parameters.value.get("status") ?? "";
-  const pages = usePages(search + "\n" + status);
-  const url = query(path("tenants", tenant, "proxies"), { fleet, search, status, limit: pageSize, cursor: pages.cursor });
+  const isFilter = ([name, value]: Filter) => (name === "fleet" ? !fleet && !!value : exactFilters.includes(name));
+  const exact = [...parameters.value].filter(isFilter);
+  const given: Filter[] = [["fleet", fleet ?? ""], ["status", status], ["search", search]];
+  const filters = [...given.filter(([, value]) => value), ...exact];
+  const selection = String(new URLSearchParams(filters)), pages = usePages(selection);
+  const url = query(path("tenants", tenant, "proxies"), { limit: pageSize, cursor: pages.cursor }) + (selection && "&" + selection);
   const { data, error } = useData<ProxyList>(url, { fleet, busy: ({ items }) => items.some((p) => p.status === "connected" && p.sync === "pending") });
   return (
     <section aria-label="Proxies">
@@ -19,26 +37,37 @@ export function FleetProxies({ tenant, fleet }: { tenant: string; fleet: string 
         <SearchField label="Search proxies" hint="ID, address, zone, build, label=value" />
         <select aria-label="Status" value={status} onChange={(e) => setParameter("status", e.currentTarget.value)}>
           <option value="">Any status</option>
-          {["connected", "disconnected", "rejected"].map((s) => <option key={s}>{s}</option>)}
+          {statuses.map((s) => <option key={s}>{s}</option>)}
         </select>
+        {exact.map((filter) => <ActiveFilter key={filter.join("=")} filter={filter} />)}
       </div>
       <Trouble error={error} />
-      {data?.items.length === 0 && <p>{search || status ? "No matching proxies." : "No proxy has connected yet."}</p>}
-      {data && data.items.length > 0 && <ProxyTable tenant={tenant} proxies={data.items} />}
+      {data?.missing?.map((m) => <p key={m.node}><Badge state="down">{m.node}</Badge> did not report its proxies, so they count as pending.</p>)}
+      {data?.items.length === 0 && <p>{search || status || exact.length ? "No matching proxies." : "No proxy has connected yet."}</p>}
+      {data && data.items.length > 0 && <ProxyTable tenant={tenant} proxies={data.items} withFleet={!fleet} />}
       <Pager pages={pages} next={data?.next} />
-      <Command text={`ecpctl proxies --fleet ${word(fleet)}`} />
+      <Command text={["ecpctl proxies", ...filters.map(([name, value]) => `--${name} ${word(value)}`)].join(" ")} />
     </section>
   );
 }
 
-function ProxyTable({ tenant, proxies }: { tenant: string; proxies: Proxy[] }) {
+/** Shows an exact filter as a link that removes it. */
+function ActiveFilter({ filter: [name, value] }: { filter: Filter }) {
+  const others = new URLSearchParams(parameters.value);
+  others.delete(name, value);
+  const text = value ? `${name} ${value}` : `no ${name}`;
+  return <a class="button chip" href={link(...route.value) + (others.size ? `?${others}` : "")} aria-label={`Remove the filter ${text}`}>{text}&ensp;✕</a>;
+}
+
+function ProxyTable({ tenant, proxies, withFleet }: { tenant: string; proxies: Proxy[]; withFleet: boolean }) {
   return (
     <table>
-      <thead><tr><th>Proxy</th><th>State</th><th>Revision</th><th class="wide">Build</th><th class="wide">Zone</th><th class="wide">Node</th><th class="wide">Since</th></tr></thead>
+      <thead><tr><th>Proxy</th>{withFleet && <th class="medium">Fleet</th>}<th>State</th><th>Revision</th><th class="wide">Build</th><th class="wide">Zone</th><th class="wide">Node</th><th class="wide">Since</th></tr></thead>
       <tbody>
         {proxies.map((p) => (
           <tr key={p.id}>
             <td><a href={link(tenant, "proxies", p.id)}>{p.id}</a></td>
+            {withFleet && <td class="medium"><a href={link(tenant, "fleets", p.fleet)}>{p.fleet}</a></td>}
             <td><ProxyState proxy={p} /></td>
             <td>{p.revision || "–"}{p.due !== p.revision && <small> (desired: {p.due})</small>}</td>
             <td class="wide">{p.build || "–"}</td>

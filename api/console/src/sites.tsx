@@ -1,4 +1,4 @@
-// The home page: every hostname that the tenant's fleets serve, worst first.
+// The Sites page: every hostname that the tenant's fleets serve, worst first.
 import { hasRole, path, query } from "./api";
 import { figure, MissingNodes, severity, useLive } from "./health";
 import { Badge, Command, count, few, Pager, Trouble, usePages, useTitle } from "./parts";

@@ -1,7 +1,7 @@
 // The card that lists everything that is wrong with the cluster and the tenant.
 import { path, query, silent } from "./api";
 import { useData } from "./live";
-import { Badge, Command, count } from "./parts";
+import { Badge, Command, count, few } from "./parts";
 import { link } from "./route";
 import type { Status, StatusProblem } from "./wire";
 
@@ -15,7 +15,8 @@ export function StatusCard({ tenant, failing }: { tenant: string; failing: boole
   if (error?.status === 404) return null; // an older node, or a tenant that the page reports as missing
   if (error) return <section class="card checkup warning" aria-label="Problems"><p>Cannot check for problems: {error.message}</p></section>;
   if (!data) return null;
-  const { problems, notes, checked, omitted = 0 } = data;
+  const { problems, checked, omitted = 0 } = data;
+  const notes = mergeUnchecked(data.notes);
   return (
     <section class={`card checkup ${cardLook(problems[0], failing)}`} aria-label="Problems">
       <div class="row">
@@ -27,6 +28,17 @@ export function StatusCard({ tenant, failing }: { tenant: string; failing: boole
       {notes.length > 0 && <details open={failing && notes.length <= shown}><summary>{count(notes.length, "note")}</summary><Entries tenant={tenant} of={notes} /></details>}
     </section>
   );
+}
+
+/** Merges the notes about fleets that cannot be checked for the same reason, such as missing metrics. */
+function mergeUnchecked(notes: StatusProblem[]): StatusProblem[] {
+  const isUnchecked = (n: StatusProblem) => n.code === "NotChecked" && n.subject === n.fleet;
+  return notes.flatMap((note) => {
+    const same = isUnchecked(note) ? notes.filter((n) => isUnchecked(n) && n.cause === note.cause) : [note];
+    if (same.length === 1) return [note];
+    if (same[0] !== note) return [];
+    return [{ ...note, fleet: undefined, subject: few(same.map((n) => n.subject)), next: note.next.replace(/ --fleet \S+/, "") }];
+  });
 }
 
 function cardLook(worst: StatusProblem | undefined, failing: boolean): string {

@@ -26,6 +26,8 @@ type hopper struct {
 	nodes []string
 	node  *corev3.Node
 	has   map[string]string // versions of its clusters by name
+	// react, if set, may change each ACK, or return false to withhold it.
+	react func(*discoveryv3.DeltaDiscoveryResponse, *discoveryv3.DeltaDiscoveryRequest) bool
 
 	hops   int
 	resent int // resources that it received although it had them
@@ -82,7 +84,11 @@ func (h *hopper) follow(ctx context.Context, address string, live *atomic.Int64)
 				h.has[r.Name] = r.Version
 			}
 		}
-		if err := stream.Send(&discoveryv3.DeltaDiscoveryRequest{TypeUrl: response.TypeUrl, ResponseNonce: response.Nonce}); err != nil {
+		ack := &discoveryv3.DeltaDiscoveryRequest{TypeUrl: response.TypeUrl, ResponseNonce: response.Nonce}
+		if h.react != nil && !h.react(response, ack) {
+			continue
+		}
+		if err := stream.Send(ack); err != nil {
 			return err
 		}
 	}

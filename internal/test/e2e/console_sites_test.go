@@ -66,7 +66,7 @@ func TestConsoleSites(t *testing.T) {
 	}))
 	t.Cleanup(server.Close)
 	backend := server.Listener.Addr().String()
-	p := &sitesPage{browser: openConsole(t, c.nodes[0].URL()), cluster: c, port: ports[0]}
+	p := &sitesPage{browser: openConsole(t, c.nodes[0].URL()+"/#/default/sites"), cluster: c, port: ports[0]}
 	p.add(backend)
 
 	cert, key := certificate(t, "blog", func(x *x509.Certificate) {

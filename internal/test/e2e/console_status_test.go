@@ -46,6 +46,8 @@ func TestConsoleProblems(t *testing.T) {
 	c.ecpctl(0, "", "expose", "shop.test", "web", "--no-tls", "--fleet", "edge")
 	b.sees("no outage is confirmed", "no known proxy serves them")
 	b.accessible()
+	b.press("Sites")
+	b.sees("shop.test", "no outage is confirmed")
 	b.press("edge")
 	b.sees("No proxy has connected yet")
 }

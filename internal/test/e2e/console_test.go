@@ -577,7 +577,7 @@ func TestConsoleShowsText(t *testing.T) {
 	b.sees("token")
 	b.paste("input", token)
 	b.press("Sign in")
-	b.sees("Sign out ann", "Grafana", script)
+	b.sees("Sign out ann", "Grafana")
 	for _, page := range []string{"Sites", "Fleets", "edge", "Routes", "Configuration", "cluster 2", "History", "1", "Services", script, "Sources", script, "Secrets", script, "Events", "Cluster"} {
 		b.press(page)
 		if page != "Cluster" {

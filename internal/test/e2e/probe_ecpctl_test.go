@@ -212,7 +212,7 @@ func (s *visitedSite) wantFailingProbe() {
 func TestConsoleProbesBackends(t *testing.T) {
 	t.Parallel()
 	s := startProbedSite(t)
-	b := openConsole(t, s.nodes[0].URL())
+	b := openConsole(t, s.nodes[0].URL()+"/#/default/sites")
 	b.press("app.localhost")
 	b.press("Edit site")
 	b.paste("[name=targets]", deadBackend)
