@@ -51,6 +51,12 @@ export function hasRole(role: "operator" | "admin", tenant: string, fleet?: stri
     && (!g.fleet || fleet === undefined || g.fleet === fleet));
 }
 
+/** Returns the fleets of a tenant to which the user is limited, or none if the user sees the whole tenant. */
+export function ownFleets(tenant: string): string[] {
+  const fleets = me.value?.grants.filter((g) => !g.tenant || g.tenant === tenant).map((g) => g.fleet ?? "") ?? [];
+  return fleets.includes("") ? [] : fleets;
+}
+
 /** Reports whether the user may change a fleet, or without one the whole tenant. */
 export function mayChange(tenant: string, fleet = ""): boolean { return hasRole("operator", tenant, fleet); }
 

@@ -8,7 +8,7 @@ import { Ago, Command, count, few, Pager, Trouble, usePages, useTitle, word } fr
 import { link, parameters, setParameter } from "./route";
 import type { Event, History } from "./wire";
 
-const filterNames = ["fleet", "kind", "by", "since", "until"];
+const filterNames = ["fleet", "proxy", "kind", "by", "since", "until"];
 
 /** Returns the exact filters in the page's address that have a value. They are also the flags of ecpctl history. */
 function chosenFilters(): [name: string, value: string][] {
@@ -34,8 +34,8 @@ export function Events({ tenant }: { tenant: string }) {
   const { data, error } = useData<History>(url, { once: true, every: live || pages.depth > 0 ? undefined : 5000 });
   const search = parameters.value.get("search") ?? "";
   const all = new Map([...(data?.items ?? []), ...(live ? events.value : [])].map((e) => [e.tenant_seq, e]));
-  const shown = [...all.values()].sort((a, b) => b.tenant_seq - a.tenant_seq).map((e) => ({ e, text: describe(e) }))
-    .filter(({ e, text }) => `${e.fleet} ${e.kind} ${e.by} ${text}`.toLowerCase().includes(search.toLowerCase()));
+  const shown = [...all.values()].sort((a, b) => b.tenant_seq - a.tenant_seq)
+    .filter((e) => `${e.fleet} ${e.kind} ${e.by} ${describe(e)}`.toLowerCase().includes(search.toLowerCase()));
   const hasOtherPages = !!data?.next || pages.depth > 0;
   const flags = filters.map(([name, value]) => ` --${name} ${word(value)}`).join("");
   return (
@@ -43,6 +43,7 @@ export function Events({ tenant }: { tenant: string }) {
       <h1>Events</h1>
       <div class="fields">
         <Filter name="fleet" label="Fleet" />
+        <Filter name="proxy" label="Proxy" />
         <Filter name="kind" label="Kind" hint="revision_created" />
         <Filter name="by" label="User" />
         <Filter name="since" label="From (UTC)" type="date" />
@@ -52,30 +53,41 @@ export function Events({ tenant }: { tenant: string }) {
       {search && hasOtherPages && (
         <p role="status">The search covers only the {count(all.size, "event")} on this page. The filters above cover the whole history.</p>
       )}
-      {data?.complete_since && (
-        <p><small>{data.archive === "down" ? "The archive is down" : "There is no archive"}, so the history is complete only since {new Date(data.complete_since).toLocaleString()}.</small></p>
-      )}
+      <Completeness history={data} />
       {data && shown.length === 0 && <p>No matching events.</p>}
       <Trouble error={error} />
-      <ul class="events">
-        {shown.map(({ e, text }) => (
-          <li key={e.tenant_seq}>
-            <details>
-              <summary><Ago at={e.at} /> <span>{e.fleet && <b>{e.fleet} </b>}{text}{e.by !== "xds" && <small> by {e.by}</small>}</span></summary>
-              {e.fleet && <p>Fleet <a href={link(tenant, "fleets", e.fleet)}>{e.fleet}</a></p>}
-              <pre tabIndex={0}>{JSON.stringify(e, null, 2)}</pre>
-            </details>
-          </li>
-        ))}
-      </ul>
+      <EventList tenant={tenant} events={shown} />
       <Pager pages={pages} next={data?.next} />
       <Command text={`ecpctl --tenant ${word(tenant)} ${live ? "events --follow" : "history" + flags}`} />
     </main>
   );
 }
 
+/** Says how far back a history from the nodes' memory reaches. */
+export function Completeness({ history }: { history?: History }) {
+  if (!history?.complete_since) return null;
+  const why = history.archive === "down" ? "The archive is down" : "There is no archive";
+  return <p><small>{why}, so the history is complete only since {new Date(history.complete_since).toLocaleString()}.</small></p>;
+}
+
+export function EventList({ tenant, events: shown }: { tenant: string; events: Event[] }) {
+  return (
+    <ul class="events">
+      {shown.map((e) => (
+        <li key={e.tenant_seq}>
+          <details>
+            <summary><Ago at={e.at} /> <span>{e.fleet && <b>{e.fleet} </b>}{describe(e)}{e.by !== "xds" && <small> by {e.by}</small>}</span></summary>
+            {e.fleet && <p>Fleet <a href={link(tenant, "fleets", e.fleet)}>{e.fleet}</a></p>}
+            <pre tabIndex={0}>{JSON.stringify(e, null, 2)}</pre>
+          </details>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
 /** Says in a sentence what an event is about. */
-function describe({ kind, data }: Event): string {
+export function describe({ kind, data }: Pick<Event, "kind" | "data">): string {
   const d = data as Record<string, any>;
   switch (kind) {
     case "revision_created": {

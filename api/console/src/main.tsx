@@ -18,6 +18,7 @@ import { Expired, Login, NoAccount, NoRole } from "./login";
 import { Overview } from "./overview";
 import { ProxiesPage } from "./proxies";
 import { ProxyPage } from "./proxy";
+import { Reports } from "./reports";
 import { Requests } from "./requests";
 import { go, link, parameters, route } from "./route";
 import { SecretPage, Secrets } from "./secrets";
@@ -66,6 +67,7 @@ function App() {
           <Tab tenant={tenant} to="secrets" now={page}>Secrets</Tab>
           <Tab tenant={tenant} to="certificates" now={page}>Certificates</Tab>
           <Tab tenant={tenant} to="events" now={page}>Events</Tab>
+          <Tab tenant={tenant} to="reports" now={page}>Reports</Tab>
           {hasRole("admin", tenant) && <Tab tenant={tenant} to="audit" now={page}>Audit</Tab>}
           <Tab tenant={tenant} to="cluster" now={page}>Cluster</Tab>
           {user.grafana && <a href={user.grafana + "/d/envoy-control-fleets"} target="_blank" rel="noreferrer">Grafana</a>}
@@ -103,6 +105,7 @@ function Page({ tenant, page, name, part, action }: { tenant: string; page: stri
   if (page === "agents") return <Agents tenant={tenant} />;
   if (page === "audit") return <AuditPage tenant={tenant} />;
   if (page === "events") return <Events tenant={tenant} />;
+  if (page === "reports") return <Reports tenant={tenant} />;
   if (page === "services") return name ? <ServicePage tenant={tenant} name={name} /> : <Services tenant={tenant} />;
   if (page === "sources") return name ? <SourcePage tenant={tenant} name={name} /> : <Sources tenant={tenant} />;
   if (page === "secrets") return name ? <SecretPage tenant={tenant} name={name} /> : <Secrets tenant={tenant} />;

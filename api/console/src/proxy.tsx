@@ -5,6 +5,7 @@ import { mayChange, path, send } from "./api";
 import { useData } from "./live";
 import { Ago, Badge, Button, Command, Trouble, useTitle, word } from "./parts";
 import { ProxyState } from "./proxies";
+import { ProxyHistory } from "./proxyhistory";
 import { link } from "./route";
 import type { Proxy, ProxyConfig, ResourceConfig } from "./wire";
 import { toYAML } from "./yaml";
@@ -20,7 +21,7 @@ export function ProxyPage({ tenant, id }: { tenant: string; id: string }) {
     const timer = setInterval(reload, 10_000);
     return () => clearInterval(timer);
   }, [!p?.agent, reload]);
-  if (!p) return <main><h1>{id}</h1><Trouble error={error} /></main>;
+  if (!p) return <main><h1>{id}</h1><Trouble error={error} />{error?.status === 404 && <ProxyHistory tenant={tenant} id={id} />}</main>;
   const rejections = Object.entries(p.types).filter(([, t]) => t.rejected);
   const retry = async () => { await send("POST", base + "/retry"); reload(); };
   return (
@@ -47,6 +48,7 @@ export function ProxyPage({ tenant, id }: { tenant: string; id: string }) {
         <dt>Traffic</dt><dd><a href={`${link(tenant, "fleets", p.fleet, "traffic")}?proxy=${encodeURIComponent(id)}`}>requests, errors and latency</a></dd>
       </dl>
       {p.agent && <AgentView agent={p.agent} reload={reload} />}
+      <ProxyHistory tenant={tenant} id={id} fleet={p.fleet} />
       <section aria-label="Configuration">
         <h2>Configuration</h2>
         <Trouble error={unknown} />
