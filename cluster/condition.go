@@ -135,6 +135,9 @@ func (n *Node) Diagnose(ctx context.Context) (*fsmpb.ClusterReport, map[string]d
 			Restarting: withinGrace && !isAvailable(info) && !info.GetOutOfRaft(),
 			Older:      info != nil && info.Condition == nil,
 		}
+		if condition := info.GetCondition(); condition != nil {
+			node.BackupSettings = condition.BackupSettings
+		}
 		for _, f := range slices.Concat(info.GetCondition().GetFindings(), info.GetCondition().GetProxyFindings()) {
 			proxy := diagnosis.Subject{Tenant: f.Tenant, Fleet: f.Fleet, Name: f.Proxy}
 			node.Findings = append(node.Findings, diagnosis.Finding{Code: diagnosis.Code(f.Code), Cause: f.Cause, Proxy: proxy})

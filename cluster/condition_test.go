@@ -98,3 +98,21 @@ func TestDiagnoseNoticesAnOutageWhileNothingCommits(t *testing.T) {
 		}
 	})
 }
+
+func TestDiagnoseReportsBackupSettings(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		sites := newSites(t, 3, func(i int, c *Config, _ *Deps) {
+			if i == 0 {
+				c.BackupSettings = "/backups"
+			}
+		})
+		upAll(sites)
+		awaitReady(t, sites...)
+		_, nodes := sites[1].node.Diagnose(t.Context())
+		for _, s := range sites {
+			if got := nodes[s.cfg.NodeID].BackupSettings; got == nil || *got != s.cfg.BackupSettings {
+				t.Errorf("%s reports %v, want %q", s.cfg.NodeID, got, s.cfg.BackupSettings)
+			}
+		}
+	})
+}

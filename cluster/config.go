@@ -79,6 +79,9 @@ type Config struct {
 	APIAddress string
 	XDSAddress string
 	Build      string
+	// BackupSettings describes the scheduled backups that the node would take as leader, without
+	// credentials. It is empty if there are none. Reports compare it between nodes.
+	BackupSettings string
 	// Warnings name settings with which the node accepts clients that it should refuse.
 	Warnings []string
 

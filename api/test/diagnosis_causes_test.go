@@ -145,3 +145,33 @@ func TestIdleSiteWithoutEndpointsIsDegraded(t *testing.T) {
 	x.connectProxy()
 	contains(t, x.get(problemsPath).lists("note SiteDegraded *", "note SiteDegraded shop.test"), "has no endpoints yet")
 }
+
+// setBackups makes both nodes voters with the given settings. nil stands for an older version.
+func (c *diagnosed) setBackups(leader, follower *string) {
+	c.nodes["n1"] = diagnosis.Node{BackupSettings: leader}
+	c.nodes["n2"] = diagnosis.Node{BackupSettings: follower}
+	for _, n := range c.report.Nodes {
+		n.Voter = true
+	}
+}
+
+func TestProblemsOfBackupSettings(t *testing.T) {
+	t.Parallel()
+	const path = problemsPath + "?ignore=TwoVoters"
+	const stopped, differ = "warning BackupsStopped cluster", "note BackupSettingsDiffer cluster"
+	x := newInstallation(t)
+	none, here, there := new(""), new("/here"), new("/there")
+	for _, harmless := range [][2]*string{{none, none}, {here, here}, {nil, here}, {here, nil}, {none, nil}} {
+		x.setBackups(harmless[0], harmless[1])
+		x.get(path).lists()
+	}
+	x.setBackups(none, here)
+	contains(t, x.get(path).lists(stopped), "the leader n1 has no --backup-to", "n2")
+	x.setBackups(here, none)
+	contains(t, x.get(path).lists(differ), "backups would stop")
+	x.setBackups(here, there)
+	contains(t, x.get(path).lists(differ), "n2")
+
+	x.report.Nodes[1].Voter = false // it cannot become the leader
+	x.get(path).lists()
+}

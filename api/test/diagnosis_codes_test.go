@@ -67,6 +67,15 @@ var problemCases = map[diagnosis.Code]problemCase{
 	diagnosis.BackupFailed: {"warning", "cluster", func(x *installation) {
 		x.report.Backup = &fsmpb.BackupReport{State: fsmpb.BackupReport_OK, Reason: "cannot delete old backups"}
 	}},
+	diagnosis.BackupCleanupSkipped: {"note", "cluster", func(x *installation) {
+		x.report.Backup = &fsmpb.BackupReport{State: fsmpb.BackupReport_OK, Skipped: "cannot list incomplete uploads"}
+	}},
+	diagnosis.BackupSettingsDiffer: {"note", "cluster", func(x *installation) {
+		x.setBackups(new("/backups"), new(""))
+	}},
+	diagnosis.BackupsStopped: {"warning", "cluster", func(x *installation) {
+		x.setBackups(new(""), new("/backups"))
+	}},
 	diagnosis.BackupTooOld: {"warning", "cluster", func(x *installation) {
 		x.report.Backup = &fsmpb.BackupReport{State: fsmpb.BackupReport_OVERDUE, Reason: "overdue"}
 	}},

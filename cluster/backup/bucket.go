@@ -176,10 +176,14 @@ func (b *bucket) Sweep(ctx context.Context, prefix string, before time.Time) err
 	defer cancel()
 	var errs []error
 	for u := range b.client.ListIncompleteUploads(ctx, b.bucket, b.prefix+prefix, true) {
-		err := u.Err
-		if err == nil && u.Initiated.Before(before) {
-			err = b.client.RemoveIncompleteUpload(ctx, b.bucket, u.Key)
+		if u.Err != nil && minio.ToErrorResponse(u.Err).Code != minio.NotImplemented {
+			// A failed removal is the more serious error.
+			return cmp.Or(errors.Join(errs...), fmt.Errorf("%w: %w", errCannotListUploads, b.failed("list uploads", u.Err)))
 		}
+		if u.Err != nil || !u.Initiated.Before(before) {
+			continue
+		}
+		err := b.client.RemoveIncompleteUpload(ctx, b.bucket, u.Key)
 		if err != nil && minio.ToErrorResponse(err).Code != minio.NotImplemented {
 			errs = append(errs, b.failed("remove an incomplete upload", err))
 		}

@@ -5,6 +5,8 @@ package backup
 import (
 	"bytes"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"runtime"
 	"slices"
@@ -199,5 +201,36 @@ func TestKeeperOnABucket(t *testing.T) {
 	}
 	if objects, err := b.List(t.Context(), "ecp-c2-"); err != nil || len(objects) != 1 {
 		t.Errorf("what is somebody else's: %v, %v", objects, err)
+	}
+}
+
+// A role may lack the permission to list incomplete uploads, or to abort them.
+func TestDeniedSweep(t *testing.T) {
+	const oneUpload = `<ListMultipartUploadsResult><Upload><Key>stale</Key><UploadId>1</UploadId>` +
+		`<Initiated>2000-01-01T00:00:00Z</Initiated></Upload></ListMultipartUploadsResult>`
+	for _, mayList := range []bool{false, true} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if mayList && r.Method == http.MethodGet {
+				_, _ = io.WriteString(w, oneUpload)
+				return
+			}
+			w.WriteHeader(http.StatusForbidden)
+			_, _ = io.WriteString(w, "<Error><Code>AccessDenied</Code></Error>")
+		}))
+		t.Cleanup(server.Close)
+		query := url.Values{"endpoint": {server.URL}, "region": {"test"}, "path-style": {"true"}}
+		b, err := newBucket(&url.URL{Scheme: "s3", Host: "ecp-test", RawQuery: query.Encode()}, credentials.NewStaticV4("id", "secret", ""))
+		if err != nil {
+			t.Fatal(err)
+		}
+		leader := &term{Keeper: newKeeper(t, b, newLeading(t, "c1", 1), nil)}
+		got := leader.tidy(t.Context(), nil, Backup{Cluster: "c1"})
+		denied, other := got.skipped, got.failed
+		if mayList {
+			denied, other = other, denied
+		}
+		if other != nil || denied == nil || !strings.Contains(denied.Error(), "AccessDenied") {
+			t.Errorf("with the permission to list %t: failed %v, skipped %v", mayList, got.failed, got.skipped)
+		}
 	}
 }

@@ -23,6 +23,8 @@ import (
 type faulty struct {
 	directory
 	remove func(name string) error
+	// cold names a backup that cannot be read.
+	cold string
 	// flip damages what is stored; unreadable makes reads fail.
 	flip, unreadable atomic.Bool
 	// hang blocks Put until it is closed, or until the context ends unless deaf is set.
@@ -56,7 +58,7 @@ func (f *faulty) Put(ctx context.Context, name string, size int64, r io.Reader) 
 }
 
 func (f *faulty) Open(ctx context.Context, name string) (io.ReadCloser, error) {
-	if f.unreadable.Load() {
+	if f.unreadable.Load() || name == f.cold {
 		return nil, syscall.EIO
 	}
 	return f.directory.Open(ctx, name)
@@ -154,6 +156,23 @@ func TestWhatCannotBeRemoved(t *testing.T) {
 		equal(t, "made", madeAt(t, to.path, "c1"), []string{"00:00:00", "01:00:00", "02:00:00"})
 		if r := k.Report(); r.State != fsmpb.BackupReport_OK || !strings.Contains(r.Reason, "cannot remove old backups: permission denied") {
 			t.Errorf("%v", r)
+		}
+	})
+}
+
+func TestBackupInColdStorageIsNoFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		to := &faulty{directory: directory{t.TempDir()}}
+		c := newLeading(t, "c1", 1)
+		to.cold = stored(t, to.path, c.State(), time.Now().Add(-2*time.Hour))
+		k := newKeeper(t, to, c, func(cfg *Config) { cfg.Keep = 1 })
+		stop := runs(t, k)
+		defer stop()
+		time.Sleep(90 * time.Minute)
+		equal(t, "kept", madeAt(t, to.path, "c1"), []string{"01:00:00", "22:00:00"})
+		failures := testutil.ToFloat64(k.metrics.failures)
+		if r := k.Report(); r.Reason != "" || !strings.Contains(r.Skipped, "input/output error") || failures > 0 {
+			t.Errorf("%v failures: %v", failures, r)
 		}
 	})
 }

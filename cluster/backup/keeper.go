@@ -145,7 +145,7 @@ func (t *term) round(ctx context.Context, cluster string) (due time.Time, err er
 		return due, err
 	}
 	if due = last.At.Add(t.cfg.Every); last.Name != "" && time.Now().Before(due) {
-		t.succeeded(last, nil)
+		t.succeeded(last, cleanup{})
 		return due, nil
 	}
 	made, err := t.make(ctx, t.cluster.State())

@@ -16,8 +16,8 @@ type status struct {
 	// fault is why the last attempt failed, failing is when the failures began.
 	fault   error
 	failing time.Time
-	// tidyError is why old backups could not be removed.
-	tidyError error
+	// cleanup is the one that followed the last backup.
+	cleanup cleanup
 }
 
 func (k *Keeper) begin() {
@@ -42,10 +42,12 @@ func (k *Keeper) failed(err error) {
 	k.now.fault = err
 }
 
-func (k *Keeper) succeeded(last Backup, untidy error) {
+func (k *Keeper) succeeded(last Backup, tidied cleanup) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.now.last, k.now.fault, k.now.tidyError = last, nil, untidy
+	k.now.last = last
+	k.now.fault = nil
+	k.now.cleanup = tidied
 	k.last = last
 }
 
@@ -74,8 +76,10 @@ func (k *Keeper) Report() *fsmpb.BackupReport {
 	case late > 0:
 		r.State = fsmpb.BackupReport_OVERDUE
 		r.Reason = fmt.Sprintf("a backup is overdue by %s", late.Round(time.Second))
-	case v.tidyError != nil:
-		r.Reason = v.tidyError.Error()
+	case v.cleanup.failed != nil:
+		r.Reason = v.cleanup.failed.Error()
+	case v.cleanup.skipped != nil:
+		r.Skipped = v.cleanup.skipped.Error()
 	}
 	return r
 }

@@ -14,13 +14,23 @@ import (
 // working on it.
 const abandonedAfter = time.Hour
 
+// errCannotListUploads is the error of a Sweep that cannot find out whether anything is due for deletion.
+var errCannotListUploads = errors.New("cannot list incomplete uploads")
+
+// cleanup is the result of tidy. Only a deletion that was due can fail. Whatever cannot be inspected is
+// skipped, because a narrow role or cold storage can be intended.
+type cleanup struct{ failed, skipped error }
+
 // tidy removes old backups and the remains of failed attempts. good was just made and
 // verified: it stays.
-func (t *term) tidy(ctx context.Context, found []Backup, good Backup) error {
+func (t *term) tidy(ctx context.Context, found []Backup, good Backup) (result cleanup) {
 	ctx, progress, cancel := withStallLimit(ctx)
 	defer cancel()
 	own, err := t.withoutRivals(ctx, found, progress)
-	errs := []error{err}
+	if err != nil {
+		result.skipped = fmt.Errorf("old backups that cannot be read are never deleted: %w", err)
+	}
+	var errs []error
 	kept := len(found) + 1 // good
 	for _, b := range t.old(own, good) {
 		// A clone may have removed a backup from the shared past already.
@@ -33,14 +43,21 @@ func (t *term) tidy(ctx context.Context, found []Backup, good Backup) error {
 		t.log.Info("old backup removed", "target", t.cfg.Target.String(), "name", b.Name)
 	}
 	t.metrics.kept.Set(float64(kept))
-	errs = append(errs, t.cfg.Target.Sweep(ctx, prefixOf(good.Cluster), time.Now().Add(-abandonedAfter)))
+	err = t.cfg.Target.Sweep(ctx, prefixOf(good.Cluster), time.Now().Add(-abandonedAfter))
+	if errors.Is(err, errCannotListUploads) {
+		result.skipped = cmp.Or(result.skipped, err)
+	} else {
+		errs = append(errs, err)
+	}
 	if err := errors.Join(errs...); err != nil {
 		t.metrics.failures.Inc()
-		err = fmt.Errorf("cannot remove old backups: %w", causeOf(ctx, err))
-		t.log.Warn("some old backups could not be removed", "target", t.cfg.Target.String(), "error", err)
-		return err
+		result.failed = fmt.Errorf("cannot remove old backups: %w", causeOf(ctx, err))
+		t.log.Warn("some old backups could not be removed", "target", t.cfg.Target.String(), "error", result.failed)
 	}
-	return nil
+	if result.skipped != nil {
+		t.log.Warn("the cleanup of old backups is incomplete", "target", t.cfg.Target.String(), "error", result.skipped)
+	}
+	return result
 }
 
 // withoutRivals returns the backups to which retention applies. An unreadable backup may be a

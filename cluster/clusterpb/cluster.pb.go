@@ -1451,8 +1451,10 @@ type Condition struct {
 	DownNodes []string `protobuf:"bytes,2,rep,name=down_nodes,json=downNodes,proto3" json:"down_nodes,omitempty"`
 	// The problems of proxies. Older nodes would list them as the node's own, and show them to all tenants.
 	ProxyFindings []*Finding `protobuf:"bytes,3,rep,name=proxy_findings,json=proxyFindings,proto3" json:"proxy_findings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// See Config.BackupSettings. Absent in older versions.
+	BackupSettings *string `protobuf:"bytes,40,opt,name=backup_settings,json=backupSettings,proto3,oneof" json:"backup_settings,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Condition) Reset() {
@@ -1504,6 +1506,13 @@ func (x *Condition) GetProxyFindings() []*Finding {
 		return x.ProxyFindings
 	}
 	return nil
+}
+
+func (x *Condition) GetBackupSettings() string {
+	if x != nil && x.BackupSettings != nil {
+		return *x.BackupSettings
+	}
+	return ""
 }
 
 type Finding struct {
@@ -2734,12 +2743,14 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\vquorum_span\x18I \x01(\v2\x1a.ecp.cluster.v1.QuorumSpanR\n" +
 	"quorumSpan\x127\n" +
 	"\tcondition\x18P \x01(\v2\x19.ecp.cluster.v1.ConditionR\tcondition\x12\x14\n" +
-	"\x05nodes\x18Q \x03(\tR\x05nodes\"\x9f\x01\n" +
+	"\x05nodes\x18Q \x03(\tR\x05nodes\"\xe1\x01\n" +
 	"\tCondition\x123\n" +
 	"\bfindings\x18\x01 \x03(\v2\x17.ecp.cluster.v1.FindingR\bfindings\x12\x1d\n" +
 	"\n" +
 	"down_nodes\x18\x02 \x03(\tR\tdownNodes\x12>\n" +
-	"\x0eproxy_findings\x18\x03 \x03(\v2\x17.ecp.cluster.v1.FindingR\rproxyFindings\"w\n" +
+	"\x0eproxy_findings\x18\x03 \x03(\v2\x17.ecp.cluster.v1.FindingR\rproxyFindings\x12,\n" +
+	"\x0fbackup_settings\x18( \x01(\tH\x00R\x0ebackupSettings\x88\x01\x01B\x12\n" +
+	"\x10_backup_settings\"w\n" +
 	"\aFinding\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
@@ -2943,6 +2954,7 @@ func file_cluster_clusterpb_cluster_proto_init() {
 		return
 	}
 	file_cluster_clusterpb_cluster_proto_msgTypes[10].OneofWrappers = []any{}
+	file_cluster_clusterpb_cluster_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -3566,10 +3566,12 @@ type BackupReport struct {
 	Target string `protobuf:"bytes,3,opt,name=target,proto3" json:"target,omitempty"`
 	// The newest backup that was verified; all empty when there is none. Its
 	// time is in nanoseconds since the Unix epoch.
-	Name          string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	At            int64  `protobuf:"varint,5,opt,name=at,proto3" json:"at,omitempty"`
-	Index         uint64 `protobuf:"varint,6,opt,name=index,proto3" json:"index,omitempty"`
-	Bytes         uint64 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Name  string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	At    int64  `protobuf:"varint,5,opt,name=at,proto3" json:"at,omitempty"`
+	Index uint64 `protobuf:"varint,6,opt,name=index,proto3" json:"index,omitempty"`
+	Bytes uint64 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// What the last cleanup had to skip, although no deletion has failed.
+	Skipped       string `protobuf:"bytes,40,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3651,6 +3653,13 @@ func (x *BackupReport) GetBytes() uint64 {
 		return x.Bytes
 	}
 	return 0
+}
+
+func (x *BackupReport) GetSkipped() string {
+	if x != nil {
+		return x.Skipped
+	}
+	return ""
 }
 
 // NodeReport describes one member, by its last report.
@@ -4134,7 +4143,7 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"last_error\x18\x02 \x01(\tR\tlastError\x12\"\n" +
 	"\rlast_error_at\x18\x03 \x01(\x03R\vlastErrorAt\x12!\n" +
 	"\fretention_ms\x18\x04 \x01(\x03R\vretentionMs\x12!\n" +
-	"\fmonths_ahead\x18\x05 \x01(\rR\vmonthsAhead\"\x86\x02\n" +
+	"\fmonths_ahead\x18\x05 \x01(\rR\vmonthsAhead\"\xa0\x02\n" +
 	"\fBackupReport\x124\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1e.ecp.fsm.v1.BackupReport.StateR\x05state\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
@@ -4142,7 +4151,8 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02at\x18\x05 \x01(\x03R\x02at\x12\x14\n" +
 	"\x05index\x18\x06 \x01(\x04R\x05index\x12\x14\n" +
-	"\x05bytes\x18\a \x01(\x04R\x05bytes\"@\n" +
+	"\x05bytes\x18\a \x01(\x04R\x05bytes\x12\x18\n" +
+	"\askipped\x18( \x01(\tR\askipped\"@\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x06\n" +
 	"\x02OK\x10\x01\x12\v\n" +

@@ -54,6 +54,7 @@ func (k *checkup) checkCluster(ctx context.Context) *fsmpb.ClusterReport {
 	}
 	if hasLeader(report) {
 		k.checkBackups(report.GetBackup())
+		k.checkBackupSettings(report, nodes)
 		k.checkArchive(ctx, report.GetArchive())
 	}
 	return report
@@ -175,17 +176,6 @@ func describeExpiry(nanos int64, now time.Time) string {
 		return "expired at " + rest.FormatTime(nanos)
 	}
 	return "expires at " + rest.FormatTime(nanos)
-}
-
-func (k *checkup) checkBackups(b *fsmpb.BackupReport) {
-	if b.GetReason() == "" {
-		return
-	}
-	code := diagnosis.BackupTooOld
-	if b.GetState() == fsmpb.BackupReport_OK { // only the removal of old backups fails
-		code = diagnosis.BackupFailed
-	}
-	k.Add(code, diagnosis.Cluster(), rest.Redact(k.who, b.GetReason()), showCluster)
 }
 
 func (k *checkup) checkArchive(ctx context.Context, leader *fsmpb.ArchiveReport) {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/org/envoy-control-plane/cluster"
@@ -20,7 +21,7 @@ func ClusterConfig(c *Config) cluster.Config {
 		NonVoter: !c.voter, Zone: c.zone, StaleAfter: c.staleAfter, FinalizeAfter: c.finalizeAfter,
 		GossipKeys: c.Identity.GossipKeys, ReplaceAfter: c.replaceAfter, ForgetAfter: c.forgetAfter, LogAhead: logAhead, Build: build.Version(),
 		APIAddress: c.Advertised(c.HTTPPort), XDSAddress: c.Advertised(c.XDSPort),
-		StateBudget: uint64(c.stateBudget) << 20,
+		StateBudget: uint64(c.stateBudget) << 20, BackupSettings: c.backupSettings(),
 		// A leader survives a pause of 1.5 s, and the probe replaces a dead one within a second.
 		// Failover covers a hung leader, whose successor takes writes after about three seconds.
 		Timers: cluster.Timers{
@@ -28,4 +29,12 @@ func ClusterConfig(c *Config) cluster.Config {
 			Probe: 250 * time.Millisecond, Failover: 4 * time.Second,
 		},
 	}
+}
+
+// backupSettings describes the scheduled backups, so that the nodes can compare them. It is empty without any.
+func (c *Config) backupSettings() string {
+	if c.BackupTarget == nil {
+		return ""
+	}
+	return fmt.Sprintf("to %s every %s, keeping %d for %s", c.BackupTarget, c.BackupEvery, c.BackupKeep, c.BackupKeepFor)
 }
