@@ -22,7 +22,7 @@ func selectors(expr string) []string {
 	var found []string
 	expr = grouping.ReplaceAllString(expr, " ")
 	expr = regexp.MustCompile(`\[[^\]]*\]`).ReplaceAllString(expr, " ")
-	expr = regexp.MustCompile(`, "[^"]*"`).ReplaceAllString(expr, " ") // the arguments of label_replace
+	expr = regexp.MustCompile(`,\s+"[^"]*"`).ReplaceAllString(expr, " ") // the arguments of label_replace
 	for _, m := range named.FindAllStringSubmatch(expr, -1) {
 		name, labels, call := m[1], m[2], m[3]
 		if call != "" && labels == "" || slices.Contains(words, strings.ToLower(name)) {
