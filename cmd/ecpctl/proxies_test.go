@@ -211,7 +211,9 @@ func TestDeleteProxiesByFilter(t *testing.T) {
 		x.connect(fmt.Sprint("c", i), "mesh", "c", "", nil)
 		x.disconnect(fmt.Sprint("c", i), 0)
 	}
-	got := decode[map[string][]string](x.run("delete proxies --status disconnected --yes -o json").exits(cli.ExitDone))
+	r := x.run("delete proxies --status disconnected --yes -o json").exits(cli.ExitDone).
+		complains("520 disconnected proxies in fleet mesh: c0, c1, c10, ...\n")
+	got := decode[map[string][]string](r)
 	if len(got["deleted"]) != 520 {
 		t.Errorf("deleted %d proxies, want 520", len(got["deleted"]))
 	}

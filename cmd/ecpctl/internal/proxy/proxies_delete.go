@@ -19,6 +19,8 @@ const (
 	// parallelDeletions is the number of concurrent requests. The leader commits concurrent writes
 	// together, so they are much faster than a sequence.
 	parallelDeletions = 16
+	// namedProxies is the number of IDs that precede the question. More would bury the count.
+	namedProxies = 3
 	// confirmTimeout is how long a person has to confirm a deletion.
 	confirmTimeout = 2 * time.Minute
 )
@@ -185,8 +187,12 @@ func (found candidates) describe(env *cli.Env) {
 	if len(found.fleets) > 1 {
 		where = "fleets"
 	}
+	examples := cli.Clean(strings.Join(found.ids[:min(len(found.ids), namedProxies)], ", "))
+	if len(found.ids) > namedProxies {
+		examples += ", ..."
+	}
 	env.Note("Found %s in %s %s: %s", cli.Plural(len(found.ids), "disconnected proxy"),
-		where, cli.NameSome(found.fleets), cli.NameSome(found.ids))
+		where, cli.NameSome(found.fleets), examples)
 	if len(found.lost) > 0 {
 		env.Note("That excludes %s that a rollout counts as lost.", cli.Plural(len(found.lost), "proxy"))
 	}
