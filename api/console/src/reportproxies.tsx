@@ -73,7 +73,7 @@ export function Availability({ report }: { report: Report<ReportedAvailability> 
             {!report.scope.fleet && byFleet.length > 1 && <FleetAvailability tenant={report.scope.tenant} byFleet={byFleet} />}
             <AsTable>
               <Rows all={byDay} head={<><th>Day</th><UptimeHead /></>}>
-                {([day, uptime]) => <tr key={day}><td>{day}</td><UptimeCells uptime={uptime} /></tr>}
+                {([day, uptime]) => <tr key={day}><td class="whole">{day}</td><UptimeCells uptime={uptime} /></tr>}
               </Rows>
             </AsTable>
           </>
