@@ -138,7 +138,7 @@ func (t *transition) putFleet(c *fsmpb.PutFleet) (*fsmpb.Result, *Error) {
 	settings = withModes(settings, c.GetSettings(), old.GetSettings())
 	row := &fsmpb.Fleet{
 		Tenant: c.Tenant, Name: c.Name, Labels: labels, Settings: settings,
-		Revision: old.GetRevision(), CreatedIndex: t.index, Index: t.index, Proof: old.GetProof(),
+		Revision: old.GetRevision(), CreatedIndex: t.index, Index: t.index, Proof: old.GetProof(), Review: old.GetReview(),
 	}
 	if !exists && t.level >= LevelRollout {
 		row.Proof = &fsmpb.Proof{}
@@ -156,6 +156,9 @@ func (t *transition) putFleet(c *fsmpb.PutFleet) (*fsmpb.Result, *Error) {
 		if err := t.replaceContent(c.Tenant, 0, rowBytes); err != nil {
 			return nil, err
 		}
+	}
+	if !exists {
+		t.forgetLoops(row) // proxy records outlast a deleted fleet
 	}
 	t.replaceRow(c.Tenant, fleetBytes(old), fleetBytes(row))
 	t.fleets = t.fleets.Insert(key(c.Tenant, c.Name), row)
