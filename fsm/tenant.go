@@ -226,6 +226,7 @@ func (t *transition) deleteFleet(c *fsmpb.DeleteFleet) (*fsmpb.Result, *Error) {
 	t.revisions = t.revisions.DeletePrefix(prefix(c.Tenant, c.Name))
 	t.held = t.held.DeletePrefix(prefix(c.Tenant, c.Name))
 	t.rollouts = t.rollouts.DeletePrefix(prefix(c.Tenant, c.Name))
+	t.holdIndex = t.holdIndex.DeletePrefix(prefix(c.Tenant, c.Name))
 	t.emit(&fsmpb.Event{Tenant: c.Tenant, Fleet: c.Name, Data: &fsmpb.Event_FleetDeleted{
 		FleetDeleted: &fsmpb.FleetDeleted{Revision: row.Revision},
 	}})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"net/http"
+	"strconv"
 
 	"github.com/org/envoy-control-plane/api/wire"
 )
@@ -11,6 +12,12 @@ import (
 // GetRollout returns a fleet's current or most recent rollout.
 func (c *Client) GetRollout(ctx context.Context, fleet string) (*wire.Rollout, error) {
 	return fetch[wire.Rollout](ctx, c, c.ofTenant("fleets", fleet, "rollout"), nil)
+}
+
+// GetRolloutOf returns the rollout of a revision, or the error no_rollout if it has none or that is no
+// longer kept. Older nodes refuse the request; use [Client.Rollouts] then.
+func (c *Client) GetRolloutOf(ctx context.Context, fleet string, revision uint64) (*wire.Rollout, error) {
+	return fetch[wire.Rollout](ctx, c, c.ofTenant("fleets", fleet, "rollout"), queryOf("revision", strconv.FormatUint(revision, 10)))
 }
 
 // Rollouts lists a fleet's rollouts, newest first.

@@ -1,0 +1,56 @@
+package change
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+)
+
+// awaitStable follows the outcome of a revision whose rollout is no longer kept, until the revision is stable
+// or undone. The zero time stands for no limit.
+func awaitStable(ctx context.Context, c *client.Client, fleet string, revision uint64, until time.Time) error {
+	for {
+		status, err := c.FleetStatus(ctx, fleet, client.StatusQuery{Revision: revision})
+		if err != nil {
+			return fmt.Errorf("checking the outcome of revision %d: %w", revision, err)
+		}
+		// The callers report the other ways in which a change is undone.
+		if undone := status.Undone; undone != nil && undone.Delivered && undone.Cause != "" {
+			err := fmt.Errorf("revision %d has reverted revision %d: %s", undone.Revision, revision, cli.Clean(undone.Reason))
+			return &cli.ExitError{Code: cli.ExitRejected, Err: err, RolledBackTo: revision - 1, BrokeSite: undone.Cause == wire.CauseTraffic}
+		}
+		isOpen := status.Outcome == wire.OutcomePending || status.Outcome == wire.OutcomeDelivered
+		if !isOpen || status.Proxies.Connected == 0 {
+			return nil
+		}
+		if !until.IsZero() && time.Now().After(until) {
+			return nil
+		}
+		if err := failIfStopped(ctx, c, fleet, status); err != nil {
+			return err
+		}
+		select {
+		case <-time.After(PollInterval):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// failIfStopped fails if a revision cannot become stable until an operator continues the newest rollout.
+func failIfStopped(ctx context.Context, c *client.Client, fleet string, status *wire.FleetStatus) error {
+	r, err := c.GetRollout(ctx, fleet)
+	if err != nil {
+		return fmt.Errorf("watching the rollout of revision %d: %w", status.Revision, err)
+	}
+	isHeld := r.Culprit > 0 && r.Culprit <= status.Revision && r.Ended.IsZero()
+	isPaused := r.State == wire.RolloutPaused && status.Outcome == wire.OutcomePending
+	if !isHeld && !isPaused {
+		return nil
+	}
+	return &cli.ExitError{Code: cli.ExitWait, Err: fmt.Errorf("the rollout of revision %d has stopped: %s", r.To, r.Reason)}
+}
