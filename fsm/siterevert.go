@@ -172,8 +172,11 @@ func (t *transition) revertedChangeIn(f *fsmpb.Fleet, revision uint64) *fsmpb.Ro
 
 // errAbortRestores refuses an abort that would bring back a faulty change. Nothing checks a rollback,
 // so the site would stay down.
-func errAbortRestores(f *fsmpb.Fleet, faulty *fsmpb.Rollout) *Error {
+func (t *transition) errAbortRestores(f *fsmpb.Fleet, faulty *fsmpb.Rollout) *Error {
 	advice := `if it was not the cause, run "ecpctl rollout retry`
+	if t.level >= LevelSpans {
+		advice += fmt.Sprint(" --revision ", faulty.To)
+	}
 	if faulty.RevertedBy != f.Revision {
 		advice = fmt.Sprintf(`to undo only the later changes, run "ecpctl rollback --to %d`, faulty.RevertedBy)
 	}

@@ -65,6 +65,7 @@ func (t *transition) wait(r *fsmpb.Rollout, lacks []string) {
 		quoted[i] = fmt.Sprintf("%q", lacks[i])
 	}
 	r.Waits, r.Recovers, r.State = true, true, fsmpb.Rollout_PAUSED
+	r.KeptSince = 0
 	reason := fmt.Sprintf("waits for secret %s, which fleet %q does not have", strings.Join(quoted, ", "), r.Fleet)
 	if n := t.firstToNeed(r, lacks); n > 0 {
 		// All later changes wait too, and their authors may know nothing about the secret.
@@ -120,6 +121,9 @@ func (t *transition) stopWaiting(f *fsmpb.Fleet, r *fsmpb.Rollout) {
 	r = proto.CloneOf(r)
 	t.endPause(r)
 	r.Waits, r.Recovers, r.Behind, r.State, r.Reason = false, false, 0, fsmpb.Rollout_PROGRESSING, ""
+	if t.level >= LevelSpans {
+		r.Cause, r.Proxy = fsmpb.Rollout_CAUSE_UNSPECIFIED, "" // a kept pause may have passed them on
+	}
 	t.setSteps(f, r, before, t.changes(r))
 	t.putRollout(r)
 	t.releaseHeld(f)

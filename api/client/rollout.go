@@ -30,6 +30,11 @@ func (c *Client) PauseRollout(ctx context.Context, fleet string) (*wire.Changed,
 	return c.control(ctx, fleet, "pause", nil)
 }
 
+// KeepRolloutPaused is like [Client.PauseRollout], but the pause passes on to newer revisions.
+func (c *Client) KeepRolloutPaused(ctx context.Context, fleet string) (*wire.Changed, error) {
+	return send[wire.Changed](ctx, c, http.MethodPost, c.ofTenant("fleets", fleet, "rollout", "pause"), queryOf("keep", "true"), nil)
+}
+
 // ResumeRollout resumes a paused rollout.
 func (c *Client) ResumeRollout(ctx context.Context, fleet string) (*wire.Changed, error) {
 	return c.control(ctx, fleet, "resume", nil)
@@ -55,6 +60,13 @@ func (c *Client) PreviewAbort(ctx context.Context, fleet string) (*wire.Changed,
 // RetryRollout retries a change that a proxy rejected, or resumes a paused rollout.
 func (c *Client) RetryRollout(ctx context.Context, fleet string) (*wire.Changed, error) {
 	return c.control(ctx, fleet, "retry", nil)
+}
+
+// RetryRevision is like [Client.RetryRollout], but fails with revision_conflict if the retry would apply to
+// another revision.
+func (c *Client) RetryRevision(ctx context.Context, fleet string, revision uint64) (*wire.Changed, error) {
+	query := queryOf("revision", strconv.FormatUint(revision, 10))
+	return send[wire.Changed](ctx, c, http.MethodPost, c.ofTenant("fleets", fleet, "rollout", "retry"), query, nil)
 }
 
 func (c *Client) control(ctx context.Context, fleet, action string, in any) (*wire.Changed, error) {

@@ -61,6 +61,22 @@ func (d *Driver) lostProtections(before, after *fsm.Revision) []*fsmpb.RemovedPr
 	return d.LostProtections(before, after)
 }
 
+// judgeKeptPause returns the verdict that ends a kept pause if a revision that has inherited it adds a
+// protection, and otherwise nil. A pause can last for days, and must not leave a site open meanwhile.
+func (d *Driver) judgeKeptPause(st *fsm.State, f *fsmpb.Fleet, w *watch) *fsmpb.RolloutVerdict {
+	r, _ := st.RunningRollout(f)
+	if !fsm.IsPauseKept(r) || r.To == r.KeptSince {
+		return nil
+	}
+	paused, _ := st.Revision(f.Tenant, f.Name, r.KeptSince)
+	newest, _ := st.Revision(f.Tenant, f.Name, r.To)
+	if w.mayWait == newest.Info || !d.protects(paused, newest) {
+		w.mayWait = newest.Info
+		return nil
+	}
+	return &fsmpb.RolloutVerdict{Tenant: f.Tenant, Fleet: f.Name, To: r.To, Action: fsmpb.RolloutVerdict_END_PAUSE}
+}
+
 // reviewRollbacks returns the verdict on a fleet's rollbacks that await a review, or nil if there is none.
 func (d *Driver) reviewRollbacks(st *fsm.State, f *fsmpb.Fleet) *fsmpb.RolloutVerdict {
 	first, last := f.GetReview().GetFirstPending(), f.GetReview().GetLastPending()

@@ -319,3 +319,34 @@ func TestRemovedProtectionIsRecordedUntilItReturns(t *testing.T) {
 		want(login+"3", login+"1")
 	})
 }
+
+func TestKeptPauseBesideUnrelatedWrites(t *testing.T) {
+	t.Parallel()
+	for _, x := range unrelatedWriters() {
+		t.Run(x.String(), func(t *testing.T) {
+			scripted(t, "aaaaa", func(w *world) {
+				w.beside(x)
+				for w.rollout().Step > 0 && w.rollout().SpreadAt == 0 {
+					w.sleep(time.Millisecond)
+				}
+				paused := w.put(fsm.TypeCluster, "risky", "").Revision
+				w.apply(&fsmpb.Command{Op: &fsmpb.Command_ControlRollout{ControlRollout: &fsmpb.ControlRollout{
+					Tenant: "default", Fleet: "edge", Action: fsmpb.ControlRollout_PAUSE, Keep: true,
+				}}})
+				reached := func() int {
+					return len(slices.DeleteFunc(w.connected(), func(e *envoy) bool { return e.accepted < paused }))
+				}
+				w.sleep(45 * time.Second)
+				w.changeLeader()
+				w.sleep(45 * time.Second)
+				if w.want(fsmpb.Rollout_PAUSED); reached() != 1 {
+					w.t.Fatalf("%d proxies have the paused change: %v", reached(), w.rollout())
+				}
+				w.put(fsm.TypeCluster, login, "")
+				if w.sleep(20 * time.Second); reached() != 5 {
+					w.t.Errorf("a login is kept from all but %d proxies: %v", reached(), w.rollout())
+				}
+			})
+		})
+	}
+}

@@ -194,6 +194,9 @@ func rolloutJSON(r *fsmpb.Rollout) wire.Rollout {
 		SupersededBy: r.GetSupersededBy(), Lost: r.GetLost(),
 		Restored: r.GetRestored(), Reverted: RevertedRevisions(r.GetRestored(), r.GetRevertedThrough()), RevertedBy: r.GetRevertedBy(),
 	}
+	if fsm.IsPauseKept(r) {
+		out.KeptSince = r.GetKeptSince()
+	}
 	if r.GetCause() != fsmpb.Rollout_CAUSE_UNSPECIFIED {
 		out.Cause = strings.ToLower(r.GetCause().String())
 	}

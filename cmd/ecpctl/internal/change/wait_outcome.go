@@ -10,6 +10,9 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
+// keptPauseGrace is how long the leader may take to end a kept pause for a change that adds a protection.
+const keptPauseGrace = 2 * time.Second
+
 // awaitStable follows the outcome of a revision whose rollout is no longer kept, until the revision is stable
 // or undone. The zero time stands for no limit.
 func awaitStable(ctx context.Context, c *client.Client, fleet string, revision uint64, until time.Time) error {
@@ -53,4 +56,16 @@ func failIfStopped(ctx context.Context, c *client.Client, fleet string, status *
 		return nil
 	}
 	return &cli.ExitError{Code: cli.ExitWait, Err: fmt.Errorf("the rollout of revision %d has stopped: %s", r.To, r.Reason)}
+}
+
+// retryLevel is the feature level from which a retry can name its revision.
+const retryLevel = 35
+
+// retryCommand returns the command that retries a failed revision, and no other if the cluster can ensure that.
+func retryCommand(ctx context.Context, env *cli.Env, c *client.Client, fleet string, revision uint64) string {
+	command := "ecpctl rollout retry --fleet " + fleet + env.TenantFlag()
+	if cluster, err := c.Cluster(ctx); err == nil && cluster.FeatureLevel < retryLevel {
+		return command
+	}
+	return fmt.Sprint(command, " --revision ", revision)
 }
