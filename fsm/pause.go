@@ -44,10 +44,21 @@ func inheritsPause(r, superseded *fsmpb.Rollout, next *Revision) bool {
 	return IsPauseKept(superseded) && next.Info.Undo == nil && r.Strategy.GetPreset() != "now"
 }
 
-// reachesOnlyCanaries reports whether the first step of r stays within the reach of the paused rollout
-// that it supersedes. Another strategy may begin with more proxies.
-func reachesOnlyCanaries(r, paused *fsmpb.Rollout) bool {
-	return proto.Size(stepOf(paused).Reach) > 0 && proto.Equal(r.Strategy, paused.Strategy)
+// planWithinPause returns r, which is not stored yet, with steps that give the paused change to no further
+// proxy. Its first step could be wider than the paused one: it may have another strategy, or need other
+// canaries. r then reaches no proxy. before is the rollout that decides what proxies have now, or nil.
+func (t *transition) planWithinPause(f *fsmpb.Fleet, r, paused, before *fsmpb.Rollout, changed []*fsmpb.Change) *fsmpb.Rollout {
+	if reached := stepOf(paused).Reach; proto.Size(reached) > 0 {
+		planned := proto.CloneOf(r)
+		t.setSteps(f, planned, before, changed)
+		isWithin := proto.Equal(union(reached, stepOf(planned).Reach), union(reached, nil))
+		if isWithin || len(changed) == 0 { // without any change, there is nothing to hold back
+			return planned
+		}
+	}
+	r.Waits, r.Behind = true, before.GetTo()
+	r.Steps = []*fsmpb.RolloutStep{t.emptyStep()}
+	return r
 }
 
 // passPause gives r, which is planned but not stored, the pause of the rollout that it supersedes.

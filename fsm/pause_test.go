@@ -80,6 +80,48 @@ func TestKeptPausePassesOn(t *testing.T) {
 	}
 }
 
+// The next write plans its steps for the fleet as it is then.
+func TestKeptPauseSurvivesChangesOfTheFleet(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		steps int
+		event func(m *rolling)
+	}{
+		"another build joins": {0, func(m *rolling) {
+			joins := connected("default", "new", 1, "edge")
+			joins.GetConnected().Build = "1.41"
+			m.report(joins)
+		}},
+		"the proxies with the change are away": {1, func(m *rolling) {
+			for _, id := range m.proxiesBeyond(1) {
+				m.report(ends(id, 1, true))
+			}
+		}},
+		"all proxies are away": {1, func(m *rolling) {
+			for p := range m.state.ProxiesOf("default", "edge") {
+				m.report(ends(p.Id, 1, true))
+			}
+		}},
+	} {
+		m := newRolling(t, 20)
+		strategy := fsm.Preset("canary")
+		strategy.Preset = ""
+		strategy.Steps[0].PerBuild = true
+		m.strategy(strategy)
+		m.change("2")
+		for range c.steps {
+			m.advance()
+		}
+		m.ok(keepPause())
+		reached := m.proxiesBeyond(1)
+		c.event(m)
+		m.ok(otherChange("1", nil))
+		if got := m.proxiesBeyond(1); !fsm.IsPauseKept(m.rollout()) || !slices.Equal(got, reached) {
+			t.Errorf("%s: %v have the change, want %v", name, got, reached)
+		}
+	}
+}
+
 func TestWhatEndsAKeptPause(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
