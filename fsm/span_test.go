@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -92,6 +93,25 @@ func TestStabilityEndsALoop(t *testing.T) {
 	m.bake()
 	m.restartBesideWrites(2)
 	m.wantRollbackTo(0)
+}
+
+// A scale-down looks like a crash, so stability waits only if no more than the canaries remain.
+func TestStabilityWaitsForAllButTheCanaries(t *testing.T) {
+	t.Parallel()
+	for remaining, want := range map[int]bool{1: true, 2: false, 4: false} {
+		m := rollingAt(t, fsm.LevelSpans, 12)
+		m.deliverOther()
+		for n := remaining; n < 12; n++ {
+			m.report(stops(fmt.Sprintf("p%02d", n), 1, 2, 2))
+		}
+		baked := time.Unix(0, m.fleet().Proof.BakingSince).Add(time.Minute)
+		if waits, _ := m.state.AwaitedRestarts(m.fleet(), time.Minute, baked); waits != want {
+			t.Errorf("%d proxies remain: stability waits: %t, want %t", remaining, waits, want)
+		}
+		if waits, _ := m.state.AwaitedRestarts(m.fleet(), time.Minute, baked.Add(2*time.Minute)); waits {
+			t.Errorf("%d proxies remain: stability waits for over two minutes", remaining)
+		}
+	}
 }
 
 // Each case uses the revision numbers of the earlier restarts again.
