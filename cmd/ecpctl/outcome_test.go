@@ -53,6 +53,17 @@ func TestWaitChecksTheOutcome(t *testing.T) {
 // The wait used to succeed as soon as its rollout was no longer listed.
 func TestHealthyWaitOutlastsItsRollout(t *testing.T) {
 	t.Parallel()
+	testHealthyWaitBesideWrites(t, 1000)
+}
+
+// The outcome is then unknown, which does not mean that the revision is stable.
+func TestHealthyWaitOutlastsTheHistory(t *testing.T) {
+	t.Parallel()
+	testHealthyWaitBesideWrites(t, 10)
+}
+
+func testHealthyWaitBesideWrites(t *testing.T, historyLimit uint32) {
+	t.Helper()
 	clusterNamed := func(name string) string { return fmt.Sprintf(`{"@type": %s, name: %s}`, envoyfile.TypeCluster, name) }
 	p := newPipeline(t)
 	p.run(clusterNamed("first"), applyToEdge).exits(cli.ExitDone)
@@ -65,7 +76,7 @@ func TestHealthyWaitOutlastsItsRollout(t *testing.T) {
 	}
 	// Without a site check, the fleet keeps 100 rollouts.
 	p.node.apply(t, &fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{
-		Tenant: "default", Name: "edge", Settings: &fsmpb.FleetSettings{RevisionHistoryLimit: 1000, SiteCheck: fsmpb.SiteCheck_OFF},
+		Tenant: "default", Name: "edge", Settings: &fsmpb.FleetSettings{RevisionHistoryLimit: historyLimit, SiteCheck: fsmpb.SiteCheck_OFF},
 	}}})
 	var looks atomic.Int32
 	p.behind(func(r *http.Request) wire.Code {
