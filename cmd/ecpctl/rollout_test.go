@@ -190,7 +190,8 @@ func TestPauseBesideAnotherJob(t *testing.T) {
 	p.run("", "rollout resume --fleet edge").exits(cli.ExitDone)
 	p.run("", "rollout pause --fleet edge").exits(cli.ExitDone)
 	p.run(clusterNamed("b"), applyToEdge+"--strategy canary -o json").exits(cli.ExitDone).prints(`"overrode"`, `"pause"`)
-	p.run(clusterNamed("c"), applyToEdge).exits(cli.ExitDone).complains("unfinished revision 4", "without the rest of its bake time")
+	p.run(clusterNamed("c"), applyToEdge+"--fail-on-notice").exits(cli.ExitDone).
+		complains("unfinished revision 4", "without the rest of its bake time")
 
 	p.run("", "rollout abort --fleet edge").exits(cli.ExitDone)
 	p.run("", "rollout retry --fleet edge --revision 2").exits(cli.ExitFailed).complains("revision 5, not 2")

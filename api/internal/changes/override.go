@@ -10,14 +10,15 @@ import (
 )
 
 // addOverride tells a write which safeguard it has ended for an earlier change. The notice is for clients
-// that do not know the field. override may be nil.
-func addOverride(body *wire.Changed, override *fsmpb.Override) {
+// that do not know the field. A dry run has only the field, because --fail-on-notice would otherwise refuse
+// a write that released versions accept. override may be nil.
+func addOverride(body *wire.Changed, override *fsmpb.Override, dryRun bool) {
 	if override == nil {
 		return
 	}
 	body.Overrode = &wire.Override{Revision: override.GetRevision(), Safeguard: strings.ToLower(override.GetSafeguard().String())}
 	isSaid := slices.ContainsFunc(body.Notices, func(n wire.FieldError) bool { return n.Code == wire.CodePauseEnded })
-	if isSaid && override.GetSafeguard() == fsmpb.Override_PAUSE {
+	if dryRun || isSaid && override.GetSafeguard() == fsmpb.Override_PAUSE {
 		return
 	}
 	effect := "ends its pause"
