@@ -106,9 +106,9 @@ func (t *transition) failPartially(f *fsmpb.Fleet, r *fsmpb.Rollout, v *fsmpb.Ro
 	t.putRollout(proto.CloneOf(r)) // it has the counts of the verdict
 	if !isAllowed || !t.undoPartially(f, r, undo, cause) {
 		r.Proxy = v.Proxy
-		t.fail(f, r, cause.kind, cause.reason, !t.rejectedEarlier(r, v.Proxy, r.From+1))
+		t.fail(f, r, cause.kind, cause.reason, !t.rejectedEarlier(r, v.Proxy))
 	}
-	mayBeInnocent := len(v.Suspects) > 1 || t.level >= LevelSpans && t.rejectedEarlier(r, v.Proxy, undo[0].Info.Revision)
+	mayBeInnocent := len(v.Suspects) > 1 || t.rejectionPrecedes(r, v.Proxy, undo[0].Info.Revision)
 	if !mayBeInnocent {
 		t.recordRejected(undo[0], cause.reason)
 	}

@@ -191,6 +191,13 @@ func TestRejectionIsRecordedOnlyAgainstItsCause(t *testing.T) {
 				m.play("c !b")
 			},
 		},
+		"a verdict after a rejection that preceded the last change": {
+			play: func(m *rolling) {
+				m.play("a")
+				stale(m)
+				m.play("b !b")
+			},
+		},
 		"a canary's rejection after an older one": {
 			recordedBefore: true,
 			play: func(m *rolling) {
