@@ -40,6 +40,8 @@ type bootstrapper struct {
 	level atomic.Uint32
 	// foreign are the ignored clusters that the log has named. Only run uses it.
 	foreign []string
+	// ignored is from the last search for a cluster, and nil before the first.
+	ignored atomic.Pointer[ignoredClusters]
 }
 
 const (
@@ -144,6 +146,7 @@ var errBusy = errors.New("another bootstrap is already in progress")
 func (b *bootstrapper) findCluster(ctx context.Context, rt *runtime) (wait string, err error) {
 	v := b.n.probeMembers(ctx, rt)
 	b.logForeign(v.foreign)
+	b.ignored.Store(&ignoredClusters{ids: v.foreign, silent: v.silent})
 	members, wait := v.members()
 	if wait != "" {
 		return wait, nil
@@ -227,6 +230,9 @@ func (b *bootstrapper) chooseMembers(v probeResults) (chosen []*clusterpb.Seed, 
 	needsAll := len(cfg.InitialMembers) == 0 || len(v.foreign) > 0
 	if needsAll && len(v.silent) > 0 {
 		return nil, "responses from " + strings.Join(v.silent, ", ")
+	}
+	if nodes := v.undecided(); len(nodes) > 0 {
+		return nil, fmt.Sprintf("%s to join or ignore cluster %s", strings.Join(nodes, ", "), strings.Join(v.foreign, ", "))
 	}
 	if len(cfg.InitialMembers) > 0 {
 		return b.initialMembers(v)
@@ -469,6 +475,8 @@ func (b *bootstrapper) checkPromise(self string, p *clusterpb.Promise) error {
 		return fmt.Errorf("the node is %s, which is not one of the proposed members: %w", self, errRefused)
 	case b.onlyJoins():
 		return fmt.Errorf("the node is configured to join a cluster, not to bootstrap one: %w", errRefused)
+	case b.ignored.Load().inDoubt():
+		return fmt.Errorf("the node has found a cluster that may be its own: %w", errRefused)
 	case len(cfg.InitialMembers) > 0:
 		want := slices.Clone(cfg.InitialMembers)
 		slices.Sort(want)

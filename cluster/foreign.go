@@ -43,6 +43,40 @@ func (n *Node) foreignClusters(ctx context.Context, rt *runtime, responses []mem
 	return slices.Compact(ids)
 }
 
+// ignoredClusters are the clusters that an empty node does not join. Its methods accept nil.
+type ignoredClusters struct {
+	ids []string
+	// silent are the addresses and nodes that did not respond, and could belong to those clusters.
+	silent []string
+}
+
+// inDoubt reports whether an ignored cluster may yet turn out to be the node's own.
+func (c *ignoredClusters) inDoubt() bool {
+	return c != nil && len(c.ids) > 0 && len(c.silent) > 0
+}
+
+// confirmed returns the IDs of the clusters, unless they are in doubt.
+func (c *ignoredClusters) confirmed() []string {
+	if c == nil || c.inDoubt() {
+		return nil
+	}
+	return c.ids
+}
+
+// undecided returns the other nodes that have not confirmed all the foreign clusters. Each node has its
+// own name and Config.Join. If one of them is meant for such a cluster, the nodes that join it are too,
+// and must not create a second one.
+func (v probeResults) undecided() (nodes []string) {
+	for id, info := range v.infos {
+		isUnconfirmed := func(cluster string) bool { return !slices.Contains(info.GetForeignClusters(), cluster) }
+		if slices.ContainsFunc(v.foreign, isUnconfirmed) {
+			nodes = append(nodes, nodeOf(id))
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
+}
+
 // mayKnow reports whether a member's configuration has a node, or its version cannot say so.
 func mayKnow(info *clusterpb.NodeInfo, nodeID string) bool {
 	isOlder := info.GetConfigured() && len(info.GetNodes()) == 0

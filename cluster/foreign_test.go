@@ -3,10 +3,12 @@ package cluster
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
+	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
 // twoClusters starts a production cluster that still dials the address of the first of three empty
@@ -69,6 +71,54 @@ func TestClusterIsNotForeign(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// Of three new nodes that expect three, only one joins a member of the cluster, and that member is down.
+// The other two must not create a second cluster with that node.
+func TestNodeThatAwaitsItsSeedIsNotBootstrapped(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		production, added := twoClusters(t, func(c *Config, production []string) {
+			if c.NodeID == "n6" {
+				c.Join = append(slices.Clone(c.Join), production[2])
+			}
+		})
+		seed := production[2]
+		seed.kill()
+		testkit.Until(t, "gossip forgets the seed", func() bool {
+			remembers := func(s *site) bool { return len(s.node.rt.Load().gossip.Members()) > 2 }
+			return !slices.ContainsFunc(production[:2], remembers)
+		})
+		added[0].up()
+		testkit.Until(t, "the cluster reaches the first new node", func() bool {
+			rt := added[0].node.rt.Load()
+			return rt != nil && len(rt.gossip.Members()) == 3
+		})
+		upAll(added[1:])
+		neverCluster(t, added, 10*time.Second)
+		// A coordinator that cannot reach the cluster would not wait.
+		proposal := added[0].node.bootstrap.newPromise([]*clusterpb.Seed{added[1].node.bootstrap.self(), added[2].node.bootstrap.self()}, "")
+		if refusal := added[2].node.bootstrap.promise(proposal); !strings.Contains(refusal, "may be its own") {
+			t.Fatalf("the refusal of a bootstrap is %q", refusal)
+		}
+		seed.up()
+		awaitReady(t, added...)
+		if ids := clusterIDs(slices.Concat(production, added)); len(ids) != 1 {
+			t.Errorf("the nodes are in the clusters %v", ids)
+		}
+	})
+}
+
+// A node that would not be a member of the new cluster can still lead the others to the existing one.
+func TestBootstrapAwaitsAllUndecidedNodes(t *testing.T) {
+	t.Parallel()
+	b := bootstrapper{n: &Node{cfg: Config{BootstrapExpect: 2, NonVoter: true}}}
+	v := probeResults{foreign: []string{"a"}, infos: map[string]*clusterpb.NodeInfo{
+		"n5/1": {ServerId: "n5/1", Voter: true, ForeignClusters: []string{"a"}},
+		"n6/1": {ServerId: "n6/1"},
+	}}
+	if _, wait := b.chooseMembers(v); wait != "n6 to join or ignore cluster a" {
+		t.Errorf("the node waits for %q", wait)
 	}
 }
 

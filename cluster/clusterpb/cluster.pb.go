@@ -1120,9 +1120,11 @@ type NodeInfo struct {
 	// Absent in older versions.
 	Condition *Condition `protobuf:"bytes,80,opt,name=condition,proto3" json:"condition,omitempty"`
 	// The node IDs in its Raft configuration. Absent in older versions.
-	Nodes         []string `protobuf:"bytes,81,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Nodes []string `protobuf:"bytes,81,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// The clusters that an empty node is sure to be foreign. Absent in older versions.
+	ForeignClusters []string `protobuf:"bytes,82,rep,name=foreign_clusters,json=foreignClusters,proto3" json:"foreign_clusters,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *NodeInfo) Reset() {
@@ -1438,6 +1440,13 @@ func (x *NodeInfo) GetCondition() *Condition {
 func (x *NodeInfo) GetNodes() []string {
 	if x != nil {
 		return x.Nodes
+	}
+	return nil
+}
+
+func (x *NodeInfo) GetForeignClusters() []string {
+	if x != nil {
+		return x.ForeignClusters
 	}
 	return nil
 }
@@ -2691,7 +2700,7 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\tPerformed\x126\n" +
 	"\x06notice\x18\x01 \x01(\v2\x1e.ecp.cluster.v1.RecoveryNoticeR\x06notice\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12)\n" +
-	"\x10former_addresses\x18\x03 \x03(\tR\x0fformerAddresses\"\xbe\n" +
+	"\x10former_addresses\x18\x03 \x03(\tR\x0fformerAddresses\"\xe9\n" +
 	"\n" +
 	"\bNodeInfo\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x1d\n" +
@@ -2743,7 +2752,8 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\vquorum_span\x18I \x01(\v2\x1a.ecp.cluster.v1.QuorumSpanR\n" +
 	"quorumSpan\x127\n" +
 	"\tcondition\x18P \x01(\v2\x19.ecp.cluster.v1.ConditionR\tcondition\x12\x14\n" +
-	"\x05nodes\x18Q \x03(\tR\x05nodes\"\xe1\x01\n" +
+	"\x05nodes\x18Q \x03(\tR\x05nodes\x12)\n" +
+	"\x10foreign_clusters\x18R \x03(\tR\x0fforeignClusters\"\xe1\x01\n" +
 	"\tCondition\x123\n" +
 	"\bfindings\x18\x01 \x03(\v2\x17.ecp.cluster.v1.FindingR\bfindings\x12\x1d\n" +
 	"\n" +
