@@ -78,6 +78,9 @@ const (
 	// MaxLimit is the page size that a request may set with the limit parameter. A higher value
 	// gets invalid_parameter.
 	MaxLimit = 1000
+	// MaxLabelFilters is the number of label parameters in a query for proxies. It limits the work of
+	// a request, because each filter is applied to every proxy.
+	MaxLabelFilters = 32
 	// MaxPageBytes is the size of a page as JSON. The page ends early but holds at least one item.
 	// Unpaginated responses leave out the remaining Envoy messages and mark them as omitted.
 	//

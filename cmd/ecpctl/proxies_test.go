@@ -175,6 +175,17 @@ func TestProxyFlagsAreChecked(t *testing.T) {
 	x.lists("", "a1 a2 b1 b2 b3 m1 n1")
 }
 
+func TestNumberOfLabelFiltersIsLimited(t *testing.T) {
+	t.Parallel()
+	x := newProxiesTest(t)
+	x.populate()
+	most := strings.Repeat(" --label rack=r7", 32)
+	x.lists(most, "a1 b1")
+	for _, command := range []string{"proxies", "proxies --group zone", "proxies delete --yes"} {
+		x.run(command + most + " --label rack=r7").exits(cli.ExitUsage).complains("--label can be given at most 32 times")
+	}
+}
+
 func TestProxyFlagsNeedNewerNodes(t *testing.T) {
 	t.Parallel()
 	s := newCanned(t)

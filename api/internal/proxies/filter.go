@@ -87,8 +87,8 @@ func parseFilter(c *rest.Call) (*filter, error) {
 			return nil, err
 		}
 	}
-	if len(c.Query["label"]) > maxLabelFilters {
-		return nil, problem.InvalidParameter("label", "must be given at most %d times", maxLabelFilters)
+	if len(c.Query["label"]) > wire.MaxLabelFilters {
+		return nil, problem.InvalidParameter("label", "must be given at most %d times", wire.MaxLabelFilters)
 	}
 	for _, pair := range c.Query["label"] {
 		name, value, found := strings.Cut(pair, "=")
@@ -101,9 +101,6 @@ func parseFilter(c *rest.Call) (*filter, error) {
 	f.require(func(m member) bool { return c.HasRole(m.row.GetFleet()) && found(m.row) })
 	return f, nil
 }
-
-// maxLabelFilters limits the work of a request, because each filter is applied to every proxy.
-const maxLabelFilters = 32
 
 func (f *filter) require(condition func(member) bool) {
 	f.conditions = append(f.conditions, condition)

@@ -62,6 +62,9 @@ func (f *filter) query(cmd *cobra.Command) (client.ProxyQuery, error) {
 	if _, err := strconv.ParseUint(f.revision, 10, 64); err != nil && f.revision != "" {
 		return q, cli.Misuse("--revision must be a number, got %q", f.revision)
 	}
+	if len(f.labels) > wire.MaxLabelFilters {
+		return q, cli.Misuse("--label can be given at most %d times, got %d", wire.MaxLabelFilters, len(f.labels))
+	}
 	_, err := cli.ParseLabels(f.labels)
 	return q, err
 }
