@@ -4,7 +4,7 @@ import { path, query } from "./api";
 import { summary } from "./diff";
 import { Filter } from "./form";
 import { events, useData } from "./live";
-import { Ago, Command, count, few, Pager, Trouble, usePages, useTitle, word } from "./parts";
+import { Ago, Command, count, few, Pager, Trouble, usePages, useTitle, withoutOverrides, word } from "./parts";
 import { link, parameters, setParameter } from "./route";
 import type { Event, History } from "./wire";
 
@@ -87,7 +87,11 @@ export function EventList({ tenant, events: shown }: { tenant: string; events: E
 }
 
 /** Says in a sentence what an event is about. */
-export function describe({ kind, data }: Pick<Event, "kind" | "data">): string {
+export function describe(event: Pick<Event, "kind" | "data">): string {
+  return withoutOverrides(sentence(event));
+}
+
+function sentence({ kind, data }: Pick<Event, "kind" | "data">): string {
   const d = data as Record<string, any>;
   switch (kind) {
     case "revision_created": {

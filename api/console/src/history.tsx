@@ -3,7 +3,7 @@ import { mayChange, path, query, send } from "./api";
 import { allChanges, Changes, summary } from "./diff";
 import { showFindings } from "./findings";
 import { useData } from "./live";
-import { Ago, Button, Command, count, Pager, Trouble, usePages, word } from "./parts";
+import { Ago, Button, Command, count, Pager, Trouble, usePages, withoutOverrides, word } from "./parts";
 import { go, link, parameters, setParameter } from "./route";
 import type { Changed, Diff, Fleet, RevisionList } from "./wire";
 
@@ -26,7 +26,7 @@ export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
                 <td><a href={`${here}?from=${r.revision - 1}&to=${r.revision}`}>{r.revision}</a>{r.revision === fleet.stable && <small> stable</small>}</td>
                 <td><Ago at={r.at} /></td>
                 <td class="wide">{r.by}</td>
-                <td>{r.message || <small>–</small>}{r.rollback_of ? <small> (rollback to {r.rollback_of})</small> : null}{r.revert_of ? <small> (revert of {r.revert_of})</small> : null}</td>
+                <td>{r.message ? withoutOverrides(r.message) : <small>–</small>}{r.rollback_of ? <small> (rollback to {r.rollback_of})</small> : null}{r.revert_of ? <small> (revert of {r.revert_of})</small> : null}</td>
                 <td class="wide">{summary(r)}</td>
                 <td>{r.revision !== fleet.revision && <a href={`${here}?from=${fleet.revision}&to=${r.revision}`}>roll back to {r.revision}</a>}</td>
               </tr>

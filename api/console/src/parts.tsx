@@ -57,6 +57,11 @@ export function few(names: string[]): string {
   return names.slice(0, 3).join(", ") + (names.length > 3 ? ` and ${names.length - 3} more` : "") || "–";
 }
 
+/** Replaces the bidirectional controls that could reverse the text after a user's text. Marks are harmless, and stay. */
+export function withoutOverrides(text: string): string {
+  return text.replace(/[\u202A-\u202E\u2066-\u2069]/g, "\uFFFD");
+}
+
 /** Why something could not be read or done. */
 export function Trouble({ error }: { error?: unknown }) {
   if (!error) return null;

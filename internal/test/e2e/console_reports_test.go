@@ -259,6 +259,21 @@ func TestConsoleWithoutArchive(t *testing.T) {
 	b.sees("p1 connected to node-0")
 }
 
+// A bidirectional override in a message would reverse the console's own text after it.
+func TestConsoleReplacesOverrides(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, "")
+	fleet := fleetYAML(t, freePorts(t, 1)[0], startUpstream(t, "up"))
+	c.ecpctl(0, fleet, "apply", "-f", "-", "--fleet", "edge", "-m", "one\u202etwo\u2067three")
+
+	b := openConsole(t, c.nodes[0].URL())
+	b.press("Events")
+	b.sees("revision 1 “one\ufffdtwo\ufffdthree”: ")
+	b.does("open the revisions", `location.hash = "#/default/fleets/edge/history", ""`)
+	b.lacks("revision 1 “")
+	b.sees("one\ufffdtwo\ufffdthree")
+}
+
 // The API refuses a viewer of one fleet any report or history that does not name it.
 func TestConsoleReportsOfOwnFleet(t *testing.T) {
 	t.Parallel()
