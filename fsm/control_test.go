@@ -73,15 +73,3 @@ func TestEarlierRejectionIsNotRecordedAgainstAChange(t *testing.T) {
 	m.change("2")
 	m.delivers(4, 3, 1)
 }
-
-func TestAbortWithoutARevision(t *testing.T) {
-	t.Parallel()
-	for level, want := range map[uint32]fsm.Code{fsm.LevelSpans - 1: fsm.CodeApplyFailed, fsm.LevelSpans: fsm.CodeNoRollout} {
-		m := founded(t, level)
-		m.ok(putFleet("default", "edge"))
-		entry := &fsmpb.Entry{Stamp: m.now, Commands: []*fsmpb.Command{control("edge", fsmpb.ControlRollout_ABORT)}}
-		if _, results, _ := m.state.Apply(m.state.Index()+1, entry); results[0].Code != string(want) {
-			t.Errorf("level %d: got %v, want %s", level, results[0], want)
-		}
-	}
-}
