@@ -86,7 +86,8 @@ func (r *reader) placeholders() *strings.Replacer {
 		"http://cp-0:8080,http://cp-1:8080,http://cp-2:8080", r.servers(),
 		"cp-", "node-", // the names of dev's nodes
 		"http://cp-0.example.com:8080", r.urls[0], "http://NODE:8080", r.urls[0], "NODE...", "node-3", "NODE", "node-2",
-		"FLEET", "edge", "AGENT", "edge-9", "SERVICE", "shop", "delete proxy PROXY", "delete proxy edge-7", "PROXY", "edge-1",
+		"delete proxy PROXY", "proxies delete edge-7", // the example of the help, which can succeed only once
+		"FLEET", "edge", "AGENT", "edge-9", "SERVICE", "shop", "PROXY", "edge-1",
 		"-f FILE", "-f listener.yaml", "NAME --cert CERT --key KEY", "edge-tls --cert edge.pem --key edge-key.pem",
 		"certificates renew NAME", "certificates renew shop",
 		"ecpctl expose ", "ecpctl expose --fleet edge ", // the tenant has several fleets
