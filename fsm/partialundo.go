@@ -108,8 +108,7 @@ func (t *transition) failPartially(f *fsmpb.Fleet, r *fsmpb.Rollout, v *fsmpb.Ro
 		r.Proxy = v.Proxy
 		t.fail(f, r, cause.kind, cause.reason, !t.rejectedEarlier(r, v.Proxy))
 	}
-	mayBeInnocent := len(v.Suspects) > 1 || t.rejectionPrecedes(r, v.Proxy, undo[0].Info.Revision)
-	if !mayBeInnocent {
+	if len(v.Suspects) == 1 { // otherwise the suspect may be innocent
 		t.recordRejected(undo[0], cause.reason)
 	}
 	return true

@@ -252,9 +252,6 @@ func (s *State) proxyBytes(p *fsmpb.Proxy) uint64 {
 	if p.Credential != nil {
 		items += messageItems
 	}
-	if p.Loop != nil {
-		items += messageItems
-	}
 	for _, r := range p.Rejections {
 		items += 3*messageItems + len(r.Resources)
 	}
