@@ -160,7 +160,7 @@ func (s *State) isStillNeeded(p *fsmpb.Proxy) bool {
 	}
 	f, _ := s.Fleet(p.Tenant, p.Fleet)
 	since := f.GetProof().GetUnprovedSince()
-	return since > 0 && p.RestartedAt >= since
+	return since > 0 && p.RestartedAt >= since || spanRestarts(f, p) > 0
 }
 
 // namedByRollouts returns the IDs in a tenant's rollouts that are newer than their fleet's stable revision.

@@ -108,7 +108,8 @@ func (t *transition) failPartially(f *fsmpb.Fleet, r *fsmpb.Rollout, v *fsmpb.Ro
 		r.Proxy = v.Proxy
 		t.fail(f, r, cause.kind, cause.reason, !t.rejectedEarlier(r, v.Proxy))
 	}
-	if len(v.Suspects) == 1 { // otherwise the suspect may be innocent
+	mayBeInnocent := len(v.Suspects) > 1 || t.rejectionPrecedes(r, v.Proxy, undo[0].Info.Revision)
+	if !mayBeInnocent {
 		t.recordRejected(undo[0], cause.reason)
 	}
 	return true

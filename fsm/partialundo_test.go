@@ -160,3 +160,67 @@ func TestRejectionOfAPausedRolloutNeedsNoVerdict(t *testing.T) {
 	m.rejectNewest()
 	m.wantBodies("y z")
 }
+
+// A proxy that was already rejecting its configuration says nothing about the change that is undone.
+func TestRejectionIsRecordedOnlyAgainstItsCause(t *testing.T) {
+	t.Parallel()
+	stale := func(m *rolling) { m.report(rejected("p00", 1, fsm.TypeSecret, "invalid certificate")) }
+	for name, c := range map[string]struct {
+		changes fsmpb.FleetSettings_Changes
+		play    func(m *rolling)
+		// recorded and recordedBefore are the results from LevelSpans on, and below it.
+		recorded, recordedBefore bool
+	}{
+		"a partial undo": {
+			changes: fsmpb.FleetSettings_CHANGES_INDEPENDENT, recorded: true, recordedBefore: true,
+			play: func(m *rolling) { m.play("a b !b") },
+		},
+		"a partial undo after an older rejection": {
+			changes: fsmpb.FleetSettings_CHANGES_INDEPENDENT, recordedBefore: true,
+			play: func(m *rolling) {
+				m.play("a")
+				stale(m)
+				m.play("b !b")
+			},
+		},
+		"a partial undo of a superseded revision": {
+			changes: fsmpb.FleetSettings_CHANGES_INDEPENDENT, recorded: true, recordedBefore: true,
+			play: func(m *rolling) {
+				m.play("b")
+				m.report(rejects("p00", 0))
+				m.play("c !b")
+			},
+		},
+		"a verdict after a rejection that preceded the last change": {
+			play: func(m *rolling) {
+				m.play("a")
+				stale(m)
+				m.play("b !b")
+			},
+		},
+		"a canary's rejection after an older one": {
+			recordedBefore: true,
+			play: func(m *rolling) {
+				stale(m)
+				m.play("b")
+				m.report(rejects("p00", 2))
+			},
+		},
+	} {
+		for level, want := range map[uint32]bool{fsm.LevelSpans: c.recorded, fsm.LevelSpans - 1: c.recordedBefore} {
+			m := rollingAt(t, level, 1)
+			m.configure(&fsmpb.FleetSettings{Changes: c.changes})
+			c.play(m)
+			if _, stays := m.current().Resource(fsm.TypeCluster, "b"); stays {
+				t.Fatalf("%s, level %d: the change was not undone", name, level)
+			}
+			recorded := false
+			for r := range m.state.Rollouts("default", "edge") {
+				recorded = recorded || len(r.Rejected) > 0
+			}
+			if recorded != want {
+				t.Errorf("%s, level %d: recorded is %t, want %t", name, level, recorded, want)
+			}
+		}
+	}
+}

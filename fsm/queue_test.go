@@ -110,6 +110,23 @@ func TestDocumentsAloneDoNotStarveARollout(t *testing.T) {
 	}
 }
 
+// A new canary restarts the step, and documents used to restart the rollout. Together they looked like a
+// revision that supersedes it.
+func TestDocumentsKeepTheStartOfARollout(t *testing.T) {
+	t.Parallel()
+	for level, want := range map[uint32]bool{fsm.LevelSpans - 1: true, fsm.LevelSpans: false} {
+		m := rollingAt(t, level, 20)
+		m.strategy(fsm.Preset("canary"))
+		m.change("2")
+		m.now += int64(2 * canaryPeriod)
+		m.replaceSilentCanary()
+		m.label("1")
+		if got := fsm.IsStarved(m.fleet(), m.running()); got != want {
+			t.Errorf("level %d: starved is %t: %v", level, got, m.running())
+		}
+	}
+}
+
 func TestDocumentsDoNotHideStarvation(t *testing.T) {
 	t.Parallel()
 	m := newRolling(t, 20)

@@ -123,6 +123,16 @@ func (t *transition) judgeRestart(p *fsmpb.Proxy, since int64) {
 	if revision == f.Proof.Stable || t.pausedByRestore(f) {
 		return
 	}
+	isEvidence := t.countSpanRestart(f, p, revision)
+	t.judgeRestartWith(f, p, revision)
+	if now, _ := t.Fleet(f.Tenant, f.Name); isEvidence && now.Revision == f.Revision {
+		t.judgeLoop(now, p)
+	}
+}
+
+// judgeRestartWith applies the rules that need fewer restarts than a loop (span.go), but all of them with
+// the same revision. p is a copy.
+func (t *transition) judgeRestartWith(f *fsmpb.Fleet, p *fsmpb.Proxy, revision uint64) {
 	again := t.restartedWith(p, f, revision)
 	if t.level >= LevelPreconditions {
 		// A rollback discards every revision since the stable one. The restart is therefore no

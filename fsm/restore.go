@@ -185,7 +185,7 @@ func (b *builder) take(record *fsmpb.Record) error {
 		if int(r.Rollout.Step) >= len(r.Rollout.Steps) {
 			return damaged("a rollout without its step")
 		}
-		s.rollouts = s.rollouts.Insert(revisionKey(r.Rollout.Tenant, r.Rollout.Fleet, r.Rollout.To), r.Rollout)
+		s.insertRollout(r.Rollout)
 	case *fsmpb.Record_Endpoints:
 		b.endpoints.Insert(key(r.Endpoints.Tenant, r.Endpoints.Service), r.Endpoints)
 	case *fsmpb.Record_Secret:

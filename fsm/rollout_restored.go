@@ -20,6 +20,7 @@ func (t *transition) pauseRestored(serveComplete []*fsmpb.FleetKey) {
 	}
 	t.trustPresent()
 	for f := range values(t.fleets, nil, "") {
+		t.forgetLoops(f)
 		if f.Proof.Stable == 0 || f.Proof.Stable == f.Revision {
 			continue
 		}
@@ -32,7 +33,9 @@ func (t *transition) pauseRestored(serveComplete []*fsmpb.FleetKey) {
 			t.supersede(t.effective(queued), queued.To)
 		}
 		t.putRollout(t.restoredRollout(f, served))
-		t.putProof(f, &fsmpb.Proof{Stable: f.Proof.Stable, Spread: served, UnprovedSince: t.stamp})
+		t.putProof(f, &fsmpb.Proof{
+			Stable: f.Proof.Stable, Spread: served, UnprovedSince: t.stamp, Protected: protectedWithin(f.Proof, 0, served),
+		})
 	}
 }
 

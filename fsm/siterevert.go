@@ -29,6 +29,46 @@ func (t *transition) isCurrentRevert(f *fsmpb.Fleet, v *fsmpb.RolloutVerdict) bo
 	})
 }
 
+// commutes reports whether a revert, which may be nil, is still right although it was planned for an older
+// revision. That is so if the later ones have removed nothing, and have no link with the reverted resources.
+//
+// Apply cannot see links between documents. If both sides have documents, the leader therefore plans again.
+func (t *transition) commutes(f *fsmpb.Fleet, planned uint64, revert *fsmpb.ChangeFleet) bool {
+	then, kept := t.Revision(f.Tenant, f.Name, planned)
+	if !kept || planned == 0 || revert == nil || revert.GetTranslatedFrom() != then.Info.Index {
+		return false
+	}
+	now, _ := t.Revision(f.Tenant, f.Name, 0)
+	isTranslated := func(url, name string) bool { return !IsServed(url) || then.IsGenerated(name) || now.IsGenerated(name) }
+	reverted := slices.Clone(revert.Upsert) // both versions of each resource
+	for _, res := range revert.Upsert {
+		if old, ok := then.Resource(res.GetTypeUrl(), res.GetName()); ok {
+			reverted = append(reverted, old)
+		}
+	}
+	for _, k := range revert.Delete {
+		if old, ok := then.Resource(k.GetTypeUrl(), k.GetName()); ok {
+			reverted = append(reverted, old)
+		}
+	}
+	revertsDocuments := slices.ContainsFunc(reverted, func(x *fsmpb.Resource) bool { return isTranslated(x.GetTypeUrl(), x.GetName()) })
+	return !slices.ContainsFunc(Diff(then, now), func(c *fsmpb.Change) bool {
+		res, exists := now.Resource(c.TypeUrl, c.Name)
+		if !exists || revertsDocuments && isTranslated(c.TypeUrl, c.Name) {
+			return true
+		}
+		return slices.ContainsFunc(reverted, func(x *fsmpb.Resource) bool { return leadsTo(x, res) || leadsTo(res, x) })
+	})
+}
+
+// leadsTo reports whether a resource is another one, or refers to it.
+func leadsTo(from, to *fsmpb.Resource) bool {
+	isSame := from.GetTypeUrl() == to.GetTypeUrl() && from.GetName() == to.GetName()
+	return isSame || slices.ContainsFunc(from.GetReferences(), func(ref *fsmpb.Reference) bool {
+		return referenceTypes[ref.GetKind()] == to.GetTypeUrl() && ref.GetName() == to.GetName()
+	})
+}
+
 // revertFaulty applies the revert of a verdict on the rollout judged. If that rollout is not faulty
 // itself, its check continues. After a refusal, nothing has changed.
 func (t *transition) revertFaulty(f *fsmpb.Fleet, judged *fsmpb.Rollout, v *fsmpb.RolloutVerdict, check *fsmpb.SiteCheck) *Error {
@@ -132,8 +172,11 @@ func (t *transition) revertedChangeIn(f *fsmpb.Fleet, revision uint64) *fsmpb.Ro
 
 // errAbortRestores refuses an abort that would bring back a faulty change. Nothing checks a rollback,
 // so the site would stay down.
-func errAbortRestores(f *fsmpb.Fleet, faulty *fsmpb.Rollout) *Error {
+func (t *transition) errAbortRestores(f *fsmpb.Fleet, faulty *fsmpb.Rollout) *Error {
 	advice := `if it was not the cause, run "ecpctl rollout retry`
+	if t.level >= LevelSpans {
+		advice += fmt.Sprint(" --revision ", faulty.To)
+	}
 	if faulty.RevertedBy != f.Revision {
 		advice = fmt.Sprintf(`to undo only the later changes, run "ecpctl rollback --to %d`, faulty.RevertedBy)
 	}

@@ -112,7 +112,6 @@ func TestSiteRevertAmongSupersededRollouts(t *testing.T) {
 func TestOutdatedSiteRevertIsIgnored(t *testing.T) {
 	t.Parallel()
 	for name, outdate := range map[string]func(m *rolling, v *fsmpb.RolloutVerdict){
-		"newer revision":  func(m *rolling, _ *fsmpb.RolloutVerdict) { m.ok(change("edge", resource(fsm.TypeCluster, "x", "1"))) },
 		"restored fleet":  func(_ *rolling, v *fsmpb.RolloutVerdict) { *v.Revert.TranslatedFrom++ },
 		"paused rollout":  func(m *rolling, _ *fsmpb.RolloutVerdict) { m.ok(control("edge", fsmpb.ControlRollout_PAUSE)) },
 		"stable revision": func(_ *rolling, v *fsmpb.RolloutVerdict) { v.Faulty = []uint64{1} },
@@ -127,6 +126,61 @@ func TestOutdatedSiteRevertIsIgnored(t *testing.T) {
 			m.ok(c)
 			m.hasOutcome(2, fsmpb.Rollout_PROGRESSING, fsmpb.SiteCheck_PENDING, "typo")
 		})
+	}
+}
+
+func TestWhichWritesOutdateASiteRevert(t *testing.T) {
+	t.Parallel()
+	cluster := func(name string) *fsmpb.Command { return change("edge", resource(fsm.TypeCluster, name, "2")) }
+	removal := change("edge")
+	removal.GetChangeFleet().Delete = []*fsmpb.ResourceKey{{TypeUrl: fsm.TypeCluster, Name: "other"}}
+	for name, c := range map[string]struct {
+		write            *fsmpb.Command
+		belowLevel       bool
+		revertsDocuments bool
+		outdates         bool
+	}{
+		"an unrelated cluster":        {write: cluster("x")},
+		"the same below the level":    {write: cluster("x"), belowLevel: true, outdates: true},
+		"the reverted listener":       {write: change("edge", resource(fsm.TypeListener, "l", "fix")), outdates: true},
+		"a cluster that it uses":      {write: cluster("backend"), outdates: true},
+		"a removal":                   {write: removal, outdates: true},
+		"a document":                  {write: translated(document("Namespace/x", "1"))},
+		"a cluster beside a document": {write: cluster("x"), revertsDocuments: true},
+		"a document beside another":   {write: translated(document("Namespace/x", "1")), revertsDocuments: true, outdates: true},
+	} {
+		level := uint32(fsm.LevelSpans)
+		if c.belowLevel {
+			level--
+		}
+		m := rollingAt(t, level, 3)
+		m.complete("typo")
+		m.addCluster()
+		verdict := m.reverting(2, 2)
+		revert := verdict.GetStepRollouts().Verdicts[0].Revert
+		referring(revert.Upsert[0], fsmpb.Reference_CLUSTER, "backend")
+		if c.revertsDocuments {
+			revert.Translated = true
+			revert.Upsert = append(revert.Upsert, document("HTTPRoute/shop", "1"))
+		}
+		m.ok(forced(c.write))
+		m.ok(verdict)
+		if reverted := m.listener() == "1"; reverted == c.outdates {
+			t.Errorf("%s: reverted is %t: %v", name, reverted, m.rolloutOf(2))
+		}
+	}
+}
+
+// Otherwise a site that cannot be reverted would keep a busy fleet from becoming stable.
+func TestWritesDoNotOutdateAFinding(t *testing.T) {
+	t.Parallel()
+	for level, want := range map[uint32]fsmpb.SiteCheck_Result{fsm.LevelSpans - 1: fsmpb.SiteCheck_PENDING, fsm.LevelSpans: fsmpb.SiteCheck_BROKEN} {
+		m := rollingAt(t, level, 3)
+		m.complete("typo")
+		finding := m.broken(2, fsmpb.RolloutVerdict_ACTION_UNSPECIFIED)
+		m.addCluster()
+		m.ok(finding)
+		m.hasOutcome(2, fsmpb.Rollout_PROGRESSING, want, "typo")
 	}
 }
 

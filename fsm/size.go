@@ -252,6 +252,9 @@ func (s *State) proxyBytes(p *fsmpb.Proxy) uint64 {
 	if p.Credential != nil {
 		items += messageItems
 	}
+	if p.Loop != nil {
+		items += messageItems
+	}
 	for _, r := range p.Rejections {
 		items += 3*messageItems + len(r.Resources)
 	}

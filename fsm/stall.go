@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -83,7 +84,7 @@ func overtime(r *fsmpb.Rollout, now int64) int64 {
 func (s *State) deliveredAt(f *fsmpb.Fleet, id string, at int64) *fsmpb.Rollout {
 	p, _ := s.Proxy(f.Tenant, id)
 	place := Place(f.Tenant, f.Name, id)
-	rollouts := s.newestRollouts(f.Tenant, f.Name)
+	rollouts := slices.Collect(s.Rollouts(f.Tenant, f.Name))
 	for n, r := range rollouts {
 		if r.To <= f.Proof.Stable || r.State == fsmpb.Rollout_DEGRADED && r.EndedAt < at {
 			continue

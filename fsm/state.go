@@ -28,6 +28,7 @@ type State struct {
 	revisions *table[*Revision]        // tenant, fleet, number
 	held      *table[*Revision]        // the same; retained, but no longer in the history
 	rollouts  *table[*fsmpb.Rollout]   // tenant, fleet, revision
+	holdIndex *table[uint64]           // the revisions of the held rollouts, under the same keys
 	endpoints *table[*fsmpb.Endpoints] // tenant, service
 	secrets   *table[*fsmpb.Secret]    // tenant, name
 	proxies   *table[*fsmpb.Proxy]     // tenant, id
@@ -74,6 +75,7 @@ func blank() *State {
 		revisions: newTable[*Revision](),
 		held:      newTable[*Revision](),
 		rollouts:  newTable[*fsmpb.Rollout](),
+		holdIndex: newTable[uint64](),
 		endpoints: newTable[*fsmpb.Endpoints](),
 		secrets:   newTable[*fsmpb.Secret](),
 		proxies:   newTable[*fsmpb.Proxy](),

@@ -138,7 +138,7 @@ func (t *transition) putFleet(c *fsmpb.PutFleet) (*fsmpb.Result, *Error) {
 	settings = withModes(settings, c.GetSettings(), old.GetSettings())
 	row := &fsmpb.Fleet{
 		Tenant: c.Tenant, Name: c.Name, Labels: labels, Settings: settings,
-		Revision: old.GetRevision(), CreatedIndex: t.index, Index: t.index, Proof: old.GetProof(),
+		Revision: old.GetRevision(), CreatedIndex: t.index, Index: t.index, Proof: old.GetProof(), Review: old.GetReview(),
 	}
 	if !exists && t.level >= LevelRollout {
 		row.Proof = &fsmpb.Proof{}
@@ -156,6 +156,9 @@ func (t *transition) putFleet(c *fsmpb.PutFleet) (*fsmpb.Result, *Error) {
 		if err := t.replaceContent(c.Tenant, 0, rowBytes); err != nil {
 			return nil, err
 		}
+	}
+	if !exists {
+		t.forgetLoops(row) // proxy records outlast a deleted fleet
 	}
 	t.replaceRow(c.Tenant, fleetBytes(old), fleetBytes(row))
 	t.fleets = t.fleets.Insert(key(c.Tenant, c.Name), row)
@@ -223,6 +226,7 @@ func (t *transition) deleteFleet(c *fsmpb.DeleteFleet) (*fsmpb.Result, *Error) {
 	t.revisions = t.revisions.DeletePrefix(prefix(c.Tenant, c.Name))
 	t.held = t.held.DeletePrefix(prefix(c.Tenant, c.Name))
 	t.rollouts = t.rollouts.DeletePrefix(prefix(c.Tenant, c.Name))
+	t.holdIndex = t.holdIndex.DeletePrefix(prefix(c.Tenant, c.Name))
 	t.emit(&fsmpb.Event{Tenant: c.Tenant, Fleet: c.Name, Data: &fsmpb.Event_FleetDeleted{
 		FleetDeleted: &fsmpb.FleetDeleted{Revision: row.Revision},
 	}})

@@ -65,8 +65,40 @@ func (t *transition) wait(r *fsmpb.Rollout, lacks []string) {
 		quoted[i] = fmt.Sprintf("%q", lacks[i])
 	}
 	r.Waits, r.Recovers, r.State = true, true, fsmpb.Rollout_PAUSED
-	r.Reason = cutReason(fmt.Sprintf("waits for secret %s, which fleet %q does not have", strings.Join(quoted, ", "), r.Fleet))
+	r.KeptSince = 0
+	reason := fmt.Sprintf("waits for secret %s, which fleet %q does not have", strings.Join(quoted, ", "), r.Fleet)
+	if n := t.firstToNeed(r, lacks); n > 0 {
+		// All later changes wait too, and their authors may know nothing about the secret.
+		reason += fmt.Sprintf(`; create it, or undo revision %d, which needs it, with "ecpctl revert %d --fleet %s --tenant %s"`,
+			n, n, r.Fleet, r.Tenant)
+	}
+	r.Reason = cutReason(reason)
 	r.Step, r.Steps = 0, []*fsmpb.RolloutStep{t.emptyStep()}
+}
+
+// firstToNeed returns the oldest of a rollout's revisions that refers to one of some secrets, in a resource
+// that still does. It returns 0 below LevelSpans, or if that revision may have left the history.
+func (t *transition) firstToNeed(r *fsmpb.Rollout, secrets []string) uint64 {
+	if t.level < LevelSpans {
+		return 0
+	}
+	needs := func(rev *Revision, c *fsmpb.Change) bool {
+		res, _ := rev.Resource(c.TypeUrl, c.Name)
+		return slices.ContainsFunc(res.GetReferences(), func(ref *fsmpb.Reference) bool {
+			return ref.Kind == fsmpb.Reference_SECRET && slices.Contains(secrets, ref.Name)
+		})
+	}
+	to, _ := t.Revision(r.Tenant, r.Fleet, r.To)
+	for n := r.From + 1; n <= r.To; n++ {
+		rev, kept := t.Revision(r.Tenant, r.Fleet, n)
+		if !kept {
+			break
+		}
+		if slices.ContainsFunc(rev.Info.Changed, func(c *fsmpb.Change) bool { return needs(rev, c) && needs(to, c) }) {
+			return n
+		}
+	}
+	return 0
 }
 
 // emptyStep returns a step that reaches no proxy.
@@ -89,6 +121,9 @@ func (t *transition) stopWaiting(f *fsmpb.Fleet, r *fsmpb.Rollout) {
 	r = proto.CloneOf(r)
 	t.endPause(r)
 	r.Waits, r.Recovers, r.Behind, r.State, r.Reason = false, false, 0, fsmpb.Rollout_PROGRESSING, ""
+	if t.level >= LevelSpans {
+		r.Cause, r.Proxy = fsmpb.Rollout_CAUSE_UNSPECIFIED, "" // a kept pause may have passed them on
+	}
 	t.setSteps(f, r, before, t.changes(r))
 	t.putRollout(r)
 	t.releaseHeld(f)

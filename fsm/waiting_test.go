@@ -171,3 +171,22 @@ func TestOlderLevelsDoNotWait(t *testing.T) {
 	m.waits(false)
 	m.delivers(2, 1, 1)
 }
+
+func TestWaitNamesTheRevisionThatNeedsTheSecret(t *testing.T) {
+	t.Parallel()
+	const waits = `waits for secret "site", which fleet "edge" does not have`
+	for level, want := range map[uint32]string{
+		fsm.LevelSpans - 1: waits,
+		fsm.LevelSpans:     waits + `; create it, or undo revision 3, which needs it, with "ecpctl revert 3 --fleet edge --tenant default"`,
+	} {
+		m := rollingAt(t, level, 3)
+		m.play("a")
+		m.serves("3", "site")
+		for _, later := range []string{"", "b", "c"} {
+			m.play(later)
+			if got := m.rollout().Reason; got != want {
+				t.Errorf("level %d, after %q: got %q, want %q", level, later, got, want)
+			}
+		}
+	}
+}

@@ -357,7 +357,6 @@ func TestRevisionCreatedWhileAProxyIsDownIsNotBlamed(t *testing.T) {
 		}
 		restart(func() {}, 2)
 		restart(func() { f.replace(cluster(t, "a", 3), listener(t, "l", 80)) }, 3)
-		restart(func() {}, 3)
-		restart(func() {}, 4)
+		restart(func() {}, 4) // the third restart since the stable revision is a crash loop
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"net/http"
+	"strconv"
 
 	"github.com/org/envoy-control-plane/api/wire"
 )
@@ -11,6 +12,12 @@ import (
 // GetRollout returns a fleet's current or most recent rollout.
 func (c *Client) GetRollout(ctx context.Context, fleet string) (*wire.Rollout, error) {
 	return fetch[wire.Rollout](ctx, c, c.ofTenant("fleets", fleet, "rollout"), nil)
+}
+
+// GetRolloutOf returns the rollout of a revision, or the error no_rollout if it has none or that is no
+// longer kept. Older nodes refuse the request; use [Client.Rollouts] then.
+func (c *Client) GetRolloutOf(ctx context.Context, fleet string, revision uint64) (*wire.Rollout, error) {
+	return fetch[wire.Rollout](ctx, c, c.ofTenant("fleets", fleet, "rollout"), queryOf("revision", strconv.FormatUint(revision, 10)))
 }
 
 // Rollouts lists a fleet's rollouts, newest first.
@@ -21,6 +28,11 @@ func (c *Client) Rollouts(ctx context.Context, fleet string) iter.Seq2[wire.Roll
 // PauseRollout pauses a rollout, so that no more proxies receive the change.
 func (c *Client) PauseRollout(ctx context.Context, fleet string) (*wire.Changed, error) {
 	return c.control(ctx, fleet, "pause", nil)
+}
+
+// KeepRolloutPaused is like [Client.PauseRollout], but the pause passes on to newer revisions.
+func (c *Client) KeepRolloutPaused(ctx context.Context, fleet string) (*wire.Changed, error) {
+	return send[wire.Changed](ctx, c, http.MethodPost, c.ofTenant("fleets", fleet, "rollout", "pause"), queryOf("keep", "true"), nil)
 }
 
 // ResumeRollout resumes a paused rollout.
@@ -48,6 +60,13 @@ func (c *Client) PreviewAbort(ctx context.Context, fleet string) (*wire.Changed,
 // RetryRollout retries a change that a proxy rejected, or resumes a paused rollout.
 func (c *Client) RetryRollout(ctx context.Context, fleet string) (*wire.Changed, error) {
 	return c.control(ctx, fleet, "retry", nil)
+}
+
+// RetryRevision is like [Client.RetryRollout], but fails with revision_conflict if the retry would apply to
+// another revision.
+func (c *Client) RetryRevision(ctx context.Context, fleet string, revision uint64) (*wire.Changed, error) {
+	query := queryOf("revision", strconv.FormatUint(revision, 10))
+	return send[wire.Changed](ctx, c, http.MethodPost, c.ofTenant("fleets", fleet, "rollout", "retry"), query, nil)
 }
 
 func (c *Client) control(ctx context.Context, fleet, action string, in any) (*wire.Changed, error) {

@@ -187,6 +187,9 @@ var problemCases = map[diagnosis.Code]problemCase{
 	diagnosis.StateNearBound: {"warning", "proxies list", func(x *installation) {
 		x.exhaustProxyQuota()
 	}},
+	diagnosis.ProtectionRemoved: {"warning", "rollout list --fleet edge", func(x *installation) {
+		x.removeProtection()
+	}},
 	diagnosis.RolloutStarved: {"note", "create fleet edge --changes independent", func(x *installation) {
 		x.starve()
 	}},

@@ -107,6 +107,10 @@ func TestRollout(t *testing.T) {
 	if len(list.Items) != 2 || list.Items[0].To != 3 || len(rest.Items) != 1 || rest.Items[0].State != wire.RolloutHealthy {
 		t.Errorf("%+v, then %+v", list, rest)
 	}
+	if first := decoded[wire.Rollout](r.get(rolloutPath+"?revision=1"), 200); first.To != 1 || first.State != wire.RolloutHealthy {
+		t.Errorf("%+v", first)
+	}
+	r.get(rolloutPath + "?revision=99").is(404)
 }
 
 func TestControlOfRollouts(t *testing.T) {

@@ -123,6 +123,16 @@ type Changed struct {
 	RestoredCertificates []string `json:"restored_certificates,omitempty"`
 	// Probed describes the responses of the new backends that passed their probe.
 	Probed []string `json:"probed,omitempty"`
+	// Overrode is set if the revision delivers an unfinished change without one of that change's safeguards.
+	Overrode *Override `json:"overrode,omitempty"`
+}
+
+// Override is a safeguard that no longer applies to an earlier change.
+type Override struct {
+	// Revision is the one whose rollout had the safeguard.
+	Revision uint64 `json:"revision"`
+	// Safeguard is "pause", "approval" or "bake". Later versions may add values.
+	Safeguard string `json:"safeguard"`
 }
 
 // Affected tells whom the change of a dry run would reach, and what it would do there.

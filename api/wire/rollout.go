@@ -123,6 +123,8 @@ type Rollout struct {
 	SupersededBy uint64 `json:"superseded_by,omitempty"`
 	// QueuedBehind is the revision whose overdue rollout must finish before this one starts.
 	QueuedBehind uint64 `json:"queued_behind,omitempty"`
+	// KeptSince is the revision at which an operator asked that the pause pass on to newer revisions.
+	KeptSince uint64 `json:"kept_since,omitempty"`
 	// Cause is one of the causes above, if the rollout has failed.
 	Cause string `json:"cause,omitempty"`
 	// Lost lists the proxies that disconnected after they received the change, and did not return.

@@ -82,14 +82,10 @@ func TestCrashingRevisionStopsAtTheCanaries(t *testing.T) {
 						w.poison(when, c.crashes)
 						took := w.untilOver(map[string]func(){"changes": w.change, "leader changes": w.changeLeader}[meanwhile])
 						r := w.want(fsmpb.Rollout_DEGRADED)
-						want := c
-						if c.fate == "restarts" && meanwhile == "changes" { // each change may be the fix, so no restart counts
-							want.victims, want.cause, want.recorded = 2, fsmpb.Rollout_LOST, true
-						}
-						if len(w.victims) != want.victims || r.Cause != want.cause || r.Restored != 1 || took > 3*time.Minute {
+						if len(w.victims) != c.victims || r.Cause != c.cause || r.Restored != 1 || took > 3*time.Minute {
 							w.t.Errorf("victims %v after %v: %v", w.victims, took, r)
 						}
-						if again := w.poison(when, c.crashes); (again.Code == string(fsm.CodeRejectedBefore)) != want.recorded {
+						if again := w.poison(when, c.crashes); (again.Code == string(fsm.CodeRejectedBefore)) != c.recorded {
 							w.t.Errorf("the same change again: %v", again)
 						}
 					})

@@ -60,7 +60,8 @@ func TestRefusedVerdictIsRepeatedAfterAPause(t *testing.T) {
 type overtaking struct{ *world }
 
 func (c overtaking) Propose(ctx context.Context, command *fsmpb.Command) (*fsmpb.Result, error) {
-	if isPartial := command.GetStepRollouts().GetVerdicts()[0].Newest > 0; isPartial {
+	v := command.GetStepRollouts().GetVerdicts()[0]
+	if isPartial := v.Action == fsmpb.RolloutVerdict_FAIL && v.Newest > 0; isPartial {
 		c.mu.Lock()
 		c.put(fsm.TypeCluster, fmt.Sprint("c", c.next()), "x")
 		c.mu.Unlock()

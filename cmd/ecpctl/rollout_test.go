@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/deploy/testkit"
@@ -172,4 +173,27 @@ func TestPauseByARestoreIsExplained(t *testing.T) {
 	ecpctl(t, s.url, "", "rollout", "status", "--fleet", "edge").prints(reason, "the restored backup")
 	ecpctl(t, s.url, "", "fleets", "get", "edge").prints(reason, "the restored backup", "rollout resume")
 	ecpctl(t, s.url, "", "fleets", "get", "edge", "-o", "json").prints(reason).omits("the restored backup")
+}
+
+func TestPauseBesideAnotherJob(t *testing.T) {
+	t.Parallel()
+	clusterNamed := func(name string) string { return fmt.Sprintf(`{"@type": %s, name: %s}`, envoyfile.TypeCluster, name) }
+	p := newPipeline(t)
+	p.run(clusterNamed("first"), applyToEdge).exits(cli.ExitDone)
+	p.spread()
+	p.node.connected(t, 4)
+	p.run(clusterNamed("risky"), applyToEdge).exits(cli.ExitDone)
+	p.run("", "rollout pause --fleet edge --keep").exits(cli.ExitDone)
+	p.run(clusterNamed("a"), applyToEdge+"--wait").exits(cli.ExitWait).complains("revision 3 is paused")
+	p.run("", "rollout status --fleet edge").exits(cli.ExitDone).prints("Paused", "stay paused too, since revision 2")
+
+	p.run("", "rollout resume --fleet edge").exits(cli.ExitDone)
+	p.run("", "rollout pause --fleet edge").exits(cli.ExitDone)
+	p.run(clusterNamed("b"), applyToEdge+"--strategy canary -o json").exits(cli.ExitDone).prints(`"overrode"`, `"pause"`)
+	p.run(clusterNamed("c"), applyToEdge+"--fail-on-notice").exits(cli.ExitDone).
+		complains("unfinished revision 4", "without the rest of its bake time")
+
+	p.run("", "rollout abort --fleet edge").exits(cli.ExitDone)
+	p.run("", "rollout retry --fleet edge --revision 2").exits(cli.ExitFailed).complains("revision 5, not 2")
+	p.run("", "rollout retry --fleet edge --revision 5").exits(cli.ExitDone)
 }

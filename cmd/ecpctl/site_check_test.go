@@ -93,7 +93,7 @@ func TestAtomicAwaitsTheSiteCheck(t *testing.T) {
 
 	p, _, bad = stableSite(t)
 	p.afterDelivery(func() { p.judge(fsmpb.SiteCheck_BROKEN, fsmpb.RolloutVerdict_FAIL) }).run(bad, applyToEdge+"--atomic").
-		exits(cli.ExitRejected).prints("endpoints web: back to 1").complains("no successes", "rollout retry", revertSecret)
+		exits(cli.ExitRejected).prints("endpoints web: back to 1").complains("no successes", "rollout retry --fleet edge", "--revision 2", revertSecret)
 
 	// The secrets of a later revision stay too.
 	p, _, bad = stableSite(t)

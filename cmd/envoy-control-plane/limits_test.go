@@ -59,7 +59,7 @@ var limitSections = []struct {
 		"fsm.maxAccessRows", "fsm.maxTenantsRows",
 	}},
 	{"Retention", []string{
-		"fsm.defaultRevisionHistory", "fsm.maxRollouts", "fsm.maxUnstableRollouts",
+		"fsm.defaultRevisionHistory", "fsm.maxRollouts", "fsm.maxUnstableRollouts", "fsm.maxSpan",
 		"fsm.pastContents", "fsm.pastHours", "--proxy-retention",
 		"fsm.maxRecentEvents", "--archive-replay-window", "fsm.defaultMaxOutboxBytes",
 	}},

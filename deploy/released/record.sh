@@ -464,6 +464,9 @@ if [ "$level" -ge 34 ]; then # A new proxy replaces one that has run for at leas
   retired() { ecpctl history --kind proxies_retired -o json | grep -q old-pod; }
   within 60 "the old pod is retired" retired
 fi
+if [ "$level" -ge 35 ]; then # This rollout awaits approval.
+  ecpctl rollout pause --keep --fleet staging
+fi
 as carol viewer
 if ecpctl create tenant refused; then die "a viewer may create tenants"; fi
 as alice

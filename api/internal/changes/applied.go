@@ -50,7 +50,7 @@ func changeResult(whole *fsmpb.Result) *fsmpb.Result {
 	r := whole.Parts[len(whole.Parts)-1]
 	return &fsmpb.Result{
 		Index: whole.GetIndex(), Revision: r.GetRevision(), Changed: r.GetChanged(), Warnings: r.GetWarnings(),
-		Created: r.GetCreated(), Unchanged: r.GetUnchanged(),
+		Created: r.GetCreated(), Unchanged: r.GetUnchanged(), Override: r.GetOverride(),
 	}
 }
 

@@ -221,6 +221,7 @@ func (s *Service) WriteResponse(c *rest.Call, after *fsm.State, ch *pipeline.Cha
 	body.Changed, body.Documents = fleets.ChangesJSON(r.GetChanged())
 	body.Warnings, body.Notices = s.changeFindings(c.Ctx, after, ch, r)
 	body.Notices = append(pipeline.MarkFindings(c, body.Notices, o.DryRun), o.Findings...)
+	addOverride(body, r.GetOverride(), o.DryRun)
 	body.Probed = rest.SortedSet(o.Passed)
 	if ch == nil {
 		body.Warnings = append(body.Warnings, missingCredentials(after, c.Param("tenant"), c.Param("fleet"), r)...)

@@ -30,6 +30,12 @@ func (s *Service) control(action fsmpb.ControlRollout_Action) rest.Handler {
 		if command.ExpectStep, err = c.QueryUint("expect_step"); err != nil {
 			return nil, err
 		}
+		if command.Keep, err = c.QueryBool("keep"); err != nil {
+			return nil, err
+		}
+		if command.RetryRevision, err = c.QueryUint("revision"); err != nil {
+			return nil, err
+		}
 		if action == fsmpb.ControlRollout_PROMOTE {
 			if raw, err = c.Body(); err != nil {
 				return nil, err

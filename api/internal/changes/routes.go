@@ -37,7 +37,8 @@ func (s *Service) Routes() []rest.Route {
 		},
 		{
 			Method: http.MethodPost, Pattern: rest.FleetPath + "/rollout/pause", Operation: "pauseRollout",
-			Role: rest.Operator, Scope: rest.ScopeFleet, Handle: s.control(fsmpb.ControlRollout_PAUSE),
+			Role: rest.Operator, Scope: rest.ScopeFleet,
+			Query: []string{"keep"}, Handle: s.control(fsmpb.ControlRollout_PAUSE),
 		},
 		{
 			Method: http.MethodPost, Pattern: rest.FleetPath + "/rollout/resume", Operation: "resumeRollout",
@@ -55,7 +56,8 @@ func (s *Service) Routes() []rest.Route {
 		},
 		{
 			Method: http.MethodPost, Pattern: rest.FleetPath + "/rollout/retry", Operation: "retryRollout",
-			Role: rest.Operator, Scope: rest.ScopeFleet, Handle: s.control(fsmpb.ControlRollout_RETRY),
+			Role: rest.Operator, Scope: rest.ScopeFleet,
+			Query: []string{"revision"}, Handle: s.control(fsmpb.ControlRollout_RETRY),
 		},
 	}
 }

@@ -27,16 +27,23 @@ const maxNamedUnused = 3
 // maxConfirmEnd is how long a read waits for a quorum to confirm that a rollout has ended.
 const maxConfirmEnd = time.Second
 
-// getRollout shows the present or last rollout. The nodes are asked how far its step is. The counts of past
-// steps are in the state, with the leader's verdicts.
+// getRollout shows the present or last rollout, or that of a revision. The nodes are asked how far its step is.
+// The counts of past steps are in the state, with the leader's verdicts.
 func (s *Service) getRollout(c *rest.Call, st *fsm.State) (any, error) {
 	f, err := rest.FleetOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	r, ok := st.Rollout(f.GetTenant(), f.GetName(), 0)
+	revision, err := c.QueryUint("revision")
+	if err != nil {
+		return nil, err
+	}
+	r, ok := st.Rollout(f.GetTenant(), f.GetName(), revision)
 	if !ok {
 		p := problem.New(wire.CodeNoRollout, "fleet %q has no rollouts yet", f.GetName())
+		if revision > 0 {
+			p = problem.New(wire.CodeNoRollout, "revision %d of fleet %q has no rollout, or it is no longer kept", revision, f.GetName())
+		}
 		p.Status = http.StatusNotFound
 		return nil, p
 	}
@@ -186,6 +193,9 @@ func rolloutJSON(r *fsmpb.Rollout) wire.Rollout {
 		Started: rest.Time(r.GetStartedAt()), Spread: rest.Time(r.GetSpreadAt()), Ended: rest.Time(r.GetEndedAt()),
 		SupersededBy: r.GetSupersededBy(), Lost: r.GetLost(),
 		Restored: r.GetRestored(), Reverted: RevertedRevisions(r.GetRestored(), r.GetRevertedThrough()), RevertedBy: r.GetRevertedBy(),
+	}
+	if fsm.IsPauseKept(r) {
+		out.KeptSince = r.GetKeptSince()
 	}
 	if r.GetCause() != fsmpb.Rollout_CAUSE_UNSPECIFIED {
 		out.Cause = strings.ToLower(r.GetCause().String())

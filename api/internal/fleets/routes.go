@@ -101,7 +101,7 @@ func (s *Service) revisionRoutes() []rest.Route {
 		},
 		{
 			Method: http.MethodGet, Pattern: rest.FleetPath + "/rollout", Operation: "getRollout",
-			Role: rest.Viewer, Scope: rest.ScopeFleet, Query: rest.ReadQuery(), Handle: read(s.getRollout),
+			Role: rest.Viewer, Scope: rest.ScopeFleet, Query: rest.ReadQuery("revision"), Handle: read(s.getRollout),
 		},
 	}
 }

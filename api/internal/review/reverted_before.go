@@ -13,12 +13,20 @@ import (
 	"github.com/org/envoy-control-plane/internal/revision/impact"
 )
 
+// maxSearchedRollouts keeps the cost of a write independent of the number of rollouts that a fleet keeps.
+const maxSearchedRollouts = 100
+
 // revertedRollouts returns the fleet's rollouts that the site check has undone.
 func (r *Review) revertedRollouts() (reverted []*fsmpb.Rollout) {
 	if r.change.Fleet == "" {
 		return nil
 	}
+	searched := 0
 	for rollout := range r.change.Before.Rollouts(r.change.Tenant, r.change.Fleet) {
+		if searched == maxSearchedRollouts {
+			break
+		}
+		searched++
 		wasReverted := rollout.State == fsmpb.Rollout_DEGRADED && rollout.Cause == fsmpb.Rollout_TRAFFIC
 		if wasReverted && rollout.GetSites().GetResult() == fsmpb.SiteCheck_BROKEN {
 			reverted = append(reverted, rollout)

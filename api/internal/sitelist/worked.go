@@ -28,7 +28,10 @@ func (l *Live) deliveredAt(revision uint64, created time.Time) time.Time {
 	}
 	var delivered time.Time
 	for r := range l.State.Rollouts(l.Tenant, l.Fleet) {
-		if r.To >= revision && r.SpreadAt > 0 {
+		if r.To < revision {
+			break
+		}
+		if r.SpreadAt > 0 {
 			delivered = time.Unix(0, r.SpreadAt)
 		}
 	}

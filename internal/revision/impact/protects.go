@@ -1,6 +1,9 @@
 package impact
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
 	"slices"
 
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
@@ -24,6 +27,19 @@ func Protects(before, after *fsm.Revision) bool {
 	gained := LostProtections(after, before)
 	return len(gained.Items) > 0 || gained.Incomplete != ""
 }
+
+// RemovedProtections returns the result of [LostProtections] in the form in which a fleet records it. A
+// protection that returns has the same key when the revisions are compared in the other direction.
+func RemovedProtections(before, after *fsm.Revision) (removed []*fsmpb.RemovedProtection) {
+	for _, loss := range LostProtections(before, after).Items {
+		key := sha256.Sum256(fmt.Appendf(nil, "%q %q %s", loss.Site, loss.Rule, loss.Kind))
+		removed = append(removed, &fsmpb.RemovedProtection{Key: hex.EncodeToString(key[:keyBytes]), Phrase: loss.Phrase})
+	}
+	return removed
+}
+
+// keyBytes is the length of the digest that identifies a protection. A rule's name can be of any length.
+const keyBytes = 12
 
 // changesRawAccess reports whether the access settings in any raw resource differ. The other comparisons
 // notice a new allow list, but not a narrower one.

@@ -1,8 +1,11 @@
 package impact
 
 import (
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 func TestProtects(t *testing.T) {
@@ -37,5 +40,19 @@ func TestProtects(t *testing.T) {
 		if Protects(before, revisionOf(t, rawFleet(t, via, "weight: 3", "weight: 4")...)) {
 			t.Errorf("%s: a weight counts as a protection", via)
 		}
+	}
+}
+
+func TestRemovedProtectionKeepsItsKey(t *testing.T) {
+	const site = `a.test targets: ["10.0.0.5:80"]` + plain
+	removed := RemovedProtections(revisionOf(t, site+", allow: [10.0.0.0/8], rate_limit: 9/s"), revisionOf(t, site))
+	if len(removed) != 2 || removed[0].Key == removed[1].Key {
+		t.Fatalf("got %v, want two protections", removed)
+	}
+	moved := strings.Replace(site, ":80", ":81", 1)
+	returned := RemovedProtections(revisionOf(t, moved+", allow: [10.0.0.0/16]"), revisionOf(t, moved))
+	isReturned := func(x *fsmpb.RemovedProtection) bool { return len(returned) == 1 && x.Key == returned[0].Key }
+	if i := slices.IndexFunc(removed, isReturned); i < 0 || !strings.Contains(removed[i].Phrase, "allow list") {
+		t.Errorf("%v is not the allow list among %v", returned, removed)
 	}
 }

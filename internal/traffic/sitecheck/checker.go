@@ -35,6 +35,8 @@ const (
 	interval = time.Second
 	// maxConcurrent is the number of fleets that are evaluated at the same time.
 	maxConcurrent = 64
+	// maxAttempts is how often one evaluation plans a repair that other writes keep outdating.
+	maxAttempts = 3
 )
 
 // Cluster is the part of cluster.Node that a Checker uses.
@@ -153,8 +155,19 @@ func (c *Checker) forget() {
 	clear(c.watches)
 }
 
-// evaluate proposes the verdicts that are due, which includes all up to the revision final.
+// evaluate proposes the verdicts that are due, which includes all up to the revision final. If another write
+// may have outdated the repair of a site, it plans that again immediately: the comparisons and the probes are
+// then cached, so the next write has less time to get in between.
 func (c *Checker) evaluate(ctx context.Context, key fleetKey, w *watch, final uint64) {
+	for range maxAttempts {
+		if overtaken := c.evaluateOnce(ctx, key, w, final); !overtaken {
+			return
+		}
+	}
+}
+
+// evaluateOnce reports whether it has proposed a repair that Apply has ignored after another write.
+func (c *Checker) evaluateOnce(ctx context.Context, key fleetKey, w *watch, final uint64) (overtaken bool) {
 	st := c.cluster.State()
 	f, _ := st.Fleet(key.tenant, key.fleet)
 	held := st.HeldRollout(key.tenant, key.fleet)
@@ -162,7 +175,7 @@ func (c *Checker) evaluate(ctx context.Context, key fleetKey, w *watch, final ui
 		return r != held && (r.Sites == nil || r.Sites.Result != fsmpb.SiteCheck_PENDING || r.Waits)
 	})
 	if len(rollouts) == 0 || st.ReadOnly() != nil {
-		return
+		return false
 	}
 	earlier := w.checks
 	w.lineage, w.checks = c.lineageOf(st, f, w.lineage), map[checkKey]*check{}
@@ -194,10 +207,18 @@ func (c *Checker) evaluate(ctx context.Context, key fleetKey, w *watch, final ui
 		}
 	}
 	if len(verdicts) == 0 || ctx.Err() != nil {
-		return
+		return false
 	}
 	op := &fsmpb.Command_StepRollouts{StepRollouts: &fsmpb.StepRollouts{Verdicts: verdicts}}
 	if _, err := c.cluster.Propose(ctx, &fsmpb.Command{By: author, Op: op}); err != nil {
 		c.log.Debug("cannot record a site check yet", "tenant", f.Tenant, "fleet", f.Name, "error", err)
+		return false
 	}
+	after := c.cluster.State()
+	now, _ := after.Fleet(key.tenant, key.fleet)
+	return now.GetRevision() != f.Revision && slices.ContainsFunc(verdicts, func(v *fsmpb.RolloutVerdict) bool {
+		r, _ := after.Rollout(key.tenant, key.fleet, v.To)
+		isPending := r.GetSites() != nil && r.Sites.Result == fsmpb.SiteCheck_PENDING
+		return v.Action == fsmpb.RolloutVerdict_FAIL && isPending
+	})
 }

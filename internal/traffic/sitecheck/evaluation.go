@@ -115,9 +115,9 @@ func (e *evaluation) findRules(ctx context.Context) []*rule {
 	}
 	step := e.lineage[e.index]
 	rules := rulesOf(step.diff())
-	if IsRevert(step.info) {
+	if step.revert > 0 {
 		// A revert is checked only for the sake of the changes that it has superseded.
-		restored := e.lineage.changesOf(e.state, e.fleet, step.to)
+		restored := e.lineage.changesOf(e.state, e.fleet, step.revert)
 		rules = slices.DeleteFunc(rules, restored.mayBreak)
 	}
 	return e.withBaselines(ctx, rules)

@@ -2,6 +2,7 @@ package sitecheck
 
 import (
 	"slices"
+	"sort"
 	"sync"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 )
 
 const (
-	// maxSteps is the number of changes through which a rule is followed back from the oldest pending check.
+	// maxSteps is the number of changes through which a rule is followed back from the stable revision.
 	maxSteps = 40
 	// settleTime lets the requests end that began before a proxy's ACK.
 	settleTime = time.Second
@@ -30,6 +31,11 @@ type step struct {
 	// rollout is nil for an automatic rollback, whose revisions have the same content.
 	rollout *fsmpb.Rollout
 	diff    func() *diff
+	// revert is the newest of the step's revisions that is a revert, or 0. Other writes may have superseded it.
+	revert uint64
+	// skipped may be nil. isCompared means that its revisions are among the first maxCompared.
+	skipped    *skipped
+	isCompared bool
 }
 
 // diff is an indexed impact.Diff.
@@ -82,7 +88,8 @@ type lineage []step
 // lineageOf reuses the comparisons of an earlier lineage.
 func (c *Checker) lineageOf(st *fsm.State, f *fsmpb.Fleet, earlier lineage) (l lineage) {
 	after, ok := st.Revision(f.Tenant, f.Name, f.Revision)
-	for limit := maxSteps + stepsToCheck(st, f); ok && len(l) < limit; {
+	compared := 0
+	for limit := maxSteps + int(f.Revision-f.Proof.Stable); ok && len(l) < limit; {
 		s := step{from: after.Info.Revision - 1, to: after.Info.Revision, info: after.Info}
 		s.rollout, _ = st.Rollout(f.Tenant, f.Name, s.to)
 		switch {
@@ -97,23 +104,19 @@ func (c *Checker) lineageOf(st *fsm.State, f *fsmpb.Fleet, earlier lineage) (l l
 		if s.from == 0 || !kept || s.to <= f.Proof.Stable && time.Since(time.Unix(0, after.Info.At)) > journal.Retention {
 			break
 		}
-		s.diff = c.lazyDiff(before, after)
 		if i := earlier.index(s.to); i >= 0 && earlier[i].info == s.info && earlier[i].from == s.from {
-			s.diff = earlier[i].diff
+			s.diff, s.skipped, s.revert = earlier[i].diff, earlier[i].skipped, earlier[i].revert
+		} else {
+			s.diff = c.lazyDiff(before, after)
+			s.skipped, s.revert = skippedBy(st, f, s)
+		}
+		if s.skipped != nil {
+			compared += int(s.to - s.from - 1)
+			s.isCompared = compared <= maxCompared
 		}
 		l, after = append(l, s), before
 	}
 	return l
-}
-
-// stepsToCheck returns how many revisions have followed the oldest one whose check is pending.
-func stepsToCheck(st *fsm.State, f *fsmpb.Fleet) (steps int) {
-	for r := range st.Rollouts(f.Tenant, f.Name) {
-		if r.Sites != nil && r.Sites.Result == fsmpb.SiteCheck_PENDING {
-			steps = int(f.Revision - r.To)
-		}
-	}
-	return steps
 }
 
 func (c *Checker) lazyDiff(before, after *fsm.Revision) func() *diff {
@@ -126,13 +129,28 @@ func (c *Checker) lazyDiff(before, after *fsm.Revision) func() *diff {
 	})
 }
 
+// index returns the position of the step that ends with a revision, or -1.
 func (l lineage) index(to uint64) int {
-	return slices.IndexFunc(l, func(s step) bool { return s.to == to })
+	if i := l.delivering(to); i >= 0 && l[i].to == to {
+		return i
+	}
+	return -1
+}
+
+// delivering returns the position of the step that delivers a revision, or -1.
+func (l lineage) delivering(revision uint64) int {
+	i := sort.Search(len(l), func(i int) bool { return l[i].from < revision })
+	if i == len(l) || l[i].to < revision {
+		return -1
+	}
+	return i
 }
 
 // version is the time during which a rule stayed the same, although its names may have changed.
 type version struct {
 	spans []*trafficpb.Span // newest first
+	// complete is the version's last revision that all proxies had. No rollback returns to a superseded one.
+	complete uint64
 	// aspects and detail say what changed from the previous version.
 	aspects impact.Aspect
 	detail  string
@@ -145,10 +163,12 @@ func (l lineage) history(i int, key ruleKey, names []string) []version {
 	spanOf := func(revision uint64) *trafficpb.Span {
 		return &trafficpb.Span{First: revision, Last: revision, Names: names, MaxAgeMs: journal.Retention.Milliseconds()}
 	}
-	versions := []version{{spans: []*trafficpb.Span{spanOf(l[i].from)}}}
+	versions := []version{{spans: []*trafficpb.Span{spanOf(l[i].from)}, complete: l[i].from}}
+	// The superseded revisions before the change show whether the old backend was already failing.
+	versions[0].spans[0].Last = l[i].lastUntouched(key)
 	for _, s := range l[i+1:] {
 		v := &versions[len(versions)-1]
-		if s.info.RollbackOf > 0 || IsRevert(s.info) {
+		if s.info.RollbackOf > 0 || s.revert > 0 {
 			// The first entries in the log of this revision are the failures that it has ended.
 			delivered := time.Unix(0, max(s.info.At, s.rollout.GetSpreadAt()))
 			span := v.spans[len(v.spans)-1]
@@ -160,12 +180,12 @@ func (l lineage) history(i int, key ruleKey, names []string) []version {
 		case changed != nil:
 			names = namesOf(key.site, changed.Old)
 			v.aspects, v.detail = changed.Aspects, changed.Detail
-			v.restored = IsRevert(s.info)
-			versions = append(versions, version{spans: []*trafficpb.Span{spanOf(s.from)}})
+			v.restored = s.revert > 0
+			versions = append(versions, version{spans: []*trafficpb.Span{spanOf(s.from)}, complete: s.from})
 		case renamed != nil:
 			names = namesOf(key.site, renamed.Old)
 			v.spans = append(v.spans, spanOf(s.from))
-		case s.skips():
+		case s.interrupts(key):
 			v.spans = append(v.spans, spanOf(s.from))
 		default:
 			v.spans[len(v.spans)-1].First = s.from
@@ -173,9 +193,6 @@ func (l lineage) history(i int, key ruleKey, names []string) []version {
 	}
 	return versions
 }
-
-// skips reports whether superseded or reverted revisions lie between the step's own.
-func (s step) skips() bool { return s.from+1 < s.to }
 
 // future returns the spans of a rule from step i on, whose proxies had ACKed it at the given time. It
 // returns nil if a later complete revision changes the rule again; that one's check then takes over.
@@ -186,7 +203,7 @@ func (l lineage) future(i int, key ruleKey, names []string, acked, now time.Time
 	spans := []*trafficpb.Span{spanOf(l[i].to)}
 	for _, s := range slices.Backward(l[:i]) {
 		switch changed, renamed := s.diff().changeOf(key, names), s.diff().renamed[key]; {
-		case changed != nil && IsRevert(s.info):
+		case changed != nil && s.revert > 0:
 			return nil // even before it is complete, or the same failures would cause another revert
 		case (changed != nil || renamed != nil) && s.rollout.GetSpreadAt() == 0:
 			return spans
@@ -195,7 +212,7 @@ func (l lineage) future(i int, key ruleKey, names []string, acked, now time.Time
 		case renamed != nil:
 			names, acked = namesOf(key.site, renamed.New), time.Unix(0, s.rollout.SpreadAt)
 			spans = append(spans, spanOf(s.to))
-		case s.skips():
+		case s.interrupts(key):
 			spans = append(spans, spanOf(s.to))
 		default:
 			spans[len(spans)-1].Last = s.to
@@ -221,16 +238,19 @@ func (l lineage) revisionsAfter(revision uint64) (later []uint64) {
 
 // changesRules reports whether the step that delivers a revision changes any rule.
 func (l lineage) changesRules(revision uint64) bool {
-	return slices.ContainsFunc(l, func(s step) bool {
-		delivers := s.from < revision && revision <= s.to
-		return delivers && len(s.diff().Changes) > 0
-	})
+	i := l.delivering(revision)
+	return i >= 0 && len(l[i].diff().Changes) > 0
 }
 
 // changesOf compares a revision with the one before it. If either is no longer kept, the result is empty.
 func (l lineage) changesOf(st *fsm.State, f *fsmpb.Fleet, revision uint64) *diff {
-	if i := l.index(revision); i >= 0 && !l[i].skips() {
+	switch i := l.delivering(revision); {
+	case i < 0:
+	case !l[i].skips():
 		return l[i].diff()
+	case l[i].skipped != nil:
+		n := int(revision - l[i].from)
+		return l[i].skipped.between(n-1, n)
 	}
 	before, hasBefore := st.Revision(f.Tenant, f.Name, revision-1)
 	after, hasAfter := st.Revision(f.Tenant, f.Name, revision)

@@ -55,7 +55,8 @@ func IsRevert(info *fsmpb.Revision) bool {
 // WithRevert returns a rollout as failed if a plain revert has undone it, and otherwise unchanged. Clients
 // thus get the same result at every feature level. r may be nil.
 func WithRevert(st *fsm.State, r *fsmpb.Rollout) *fsmpb.Rollout {
-	if r.GetSites() == nil || r.State == fsmpb.Rollout_DEGRADED {
+	// A rollout with PendingSince is from a later level, so a long history need not be searched.
+	if r.GetSites() == nil || r.State == fsmpb.Rollout_DEGRADED || r.PendingSince > 0 {
 		return r
 	}
 	for rev := range st.Revisions(r.Tenant, r.Fleet, 0) {

@@ -104,7 +104,7 @@ func (r *rule) setBaseline(versions []version, evidence []*trafficpb.Evidence, s
 		trusted := v.restored || v.spans[len(v.spans)-1].First <= stable
 		switch {
 		case r.lastGood == 0 && (works || trusted):
-			r.lastGood, periods = v.spans[0].Last, evidence[i].Periods
+			r.lastGood, periods = v.complete, evidence[i].Periods
 		case r.lastGood == 0:
 			r.aspects |= v.aspects
 			r.earlierChanges = v.detail + "; " + r.earlierChanges

@@ -69,10 +69,17 @@ func (e *evaluation) canRevert() bool {
 
 // isFaulty reports whether a revision has changed where the requests of a broken rule go.
 func (e *evaluation) isFaulty(n uint64) bool {
-	if r, _ := e.state.Rollout(e.fleet.Tenant, e.fleet.Name, n); WithRevert(e.state, r).GetRevertedBy() > 0 || e.isOwnRevert(n) {
-		return false // together, they have changed nothing
+	if i := e.lineage.delivering(n); i >= 0 {
+		s := e.lineage[i]
+		if s.skipped != nil && !s.isCompared && !e.explainsFailure(s.to, s.diff()) {
+			return false // one comparison clears all of the step's revisions
+		}
 	}
-	return e.explainsFailure(n, e.lineage.changesOf(e.state, e.fleet, n))
+	if !e.explainsFailure(n, e.lineage.changesOf(e.state, e.fleet, n)) {
+		return false
+	}
+	r, _ := e.state.Rollout(e.fleet.Tenant, e.fleet.Name, n)
+	return WithRevert(e.state, r).GetRevertedBy() == 0 && !e.isOwnRevert(n) // together, those have changed nothing
 }
 
 // explainsFailure reports whether changes in revision n may have broken one of the broken rules.

@@ -103,6 +103,8 @@ type world struct {
 	// errorShare of the requests fail in any backend, and lossShare of the reports are lost.
 	errorShare, lossShare float64
 	ackDelay              time.Duration
+	// commitTime is how long a verdict of the checker takes to reach the log, so that writes can overtake it.
+	commitTime time.Duration
 
 	mu      sync.Mutex
 	driver  *rollout.Driver
@@ -207,10 +209,18 @@ func (*world) WhileLeading(ctx context.Context, do func(context.Context, uint64)
 }
 
 func (w *world) Propose(_ context.Context, c *fsmpb.Command) (*fsmpb.Result, error) {
+	if verdicts := c.GetStepRollouts().GetVerdicts(); len(verdicts) > 0 && verdicts[0].Sites != nil {
+		time.Sleep(w.commitTime)
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	st, results, events := w.State().Apply(w.State().Index()+1, &fsmpb.Entry{Stamp: time.Now().UnixNano(), Commands: []*fsmpb.Command{c}})
+	checked := 0
 	for r := range st.Rollouts(tenant, fleet) {
+		if checked == maxChecked && !mayEndOldRollouts(c) {
+			break
+		}
+		checked++
 		old, _ := w.State().Rollout(tenant, fleet, r.To)
 		if err := fsm.CheckRolloutTransition(old, r); err != nil {
 			w.t.Errorf("%v\ncommand: %v\nbefore: %v\nafter: %v", err, c, old, r)
@@ -435,4 +445,15 @@ func (w *world) report(p *proxy) {
 		samples = append(samples, traffic.Sample{Kind: traffic.Route, Metric: c.metric, Name: []byte(c.name), Value: n})
 	}
 	p.stream.Add(samples, time.Now().UnixMilli(), time.Now())
+}
+
+// maxChecked is the number of a fleet's newest rollouts whose phases are checked after a frequent command.
+// A busy fleet has thousands.
+const maxChecked = 20
+
+// mayEndOldRollouts is false for a write and for the verdict that advances a rollout.
+func mayEndOldRollouts(c *fsmpb.Command) bool {
+	verdicts := c.GetStepRollouts().GetVerdicts()
+	advances := len(verdicts) == 1 && verdicts[0].Action == fsmpb.RolloutVerdict_ADVANCE
+	return c.GetChangeFleet() == nil && !advances
 }
