@@ -95,22 +95,28 @@ func TestStabilityEndsALoop(t *testing.T) {
 	m.wantRollbackTo(0)
 }
 
-// A scale-down looks like a crash, so stability waits only if no more than the canaries remain.
-func TestStabilityWaitsForAllButTheCanaries(t *testing.T) {
+// A scale-down looks like a crash, so stability waits only for a proxy that has restarted before it left.
+func TestStabilityWaitsOnlyForARestartedProxy(t *testing.T) {
 	t.Parallel()
-	for remaining, want := range map[int]bool{1: true, 2: false, 4: false} {
-		m := rollingAt(t, fsm.LevelSpans, 12)
-		m.deliverOther()
-		for n := remaining; n < 12; n++ {
-			m.report(stops(fmt.Sprintf("p%02d", n), 1, 2, 2))
-		}
-		baked := time.Unix(0, m.fleet().Proof.BakingSince).Add(time.Minute)
-		if waits, _ := m.state.AwaitedRestarts(m.fleet(), time.Minute, baked); waits != want {
-			t.Errorf("%d proxies remain: stability waits: %t, want %t", remaining, waits, want)
-		}
-		if waits, _ := m.state.AwaitedRestarts(m.fleet(), time.Minute, baked.Add(2*time.Minute)); waits {
-			t.Errorf("%d proxies remain: stability waits for over two minutes", remaining)
-		}
+	m := rollingAt(t, fsm.LevelSpans, 12)
+	m.restartBesideWrites(1)
+	waitsAfter := func(overtime time.Duration) bool {
+		now := time.Unix(0, m.fleet().Proof.BakingSince).Add(time.Minute + overtime)
+		waits, _ := m.state.AwaitedRestarts(m.fleet(), time.Minute, now)
+		return waits
+	}
+	for n := 2; n < 12; n++ {
+		m.report(stops(fmt.Sprintf("p%02d", n), 1, 2, 2))
+	}
+	if waitsAfter(0) {
+		t.Error("stability waits after a scale-down")
+	}
+	m.report(stops("p00", 2, 2, 2))
+	if !waitsAfter(0) {
+		t.Error("stability does not wait for a proxy that has restarted and is gone again")
+	}
+	if waitsAfter(2 * time.Minute) {
+		t.Error("stability waits for over two minutes")
 	}
 }
 
