@@ -1,8 +1,10 @@
 package fsm_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -168,6 +170,40 @@ func TestWhichWritesOutdateASiteRevert(t *testing.T) {
 		if reverted := m.listener() == "1"; reverted == c.outdates {
 			t.Errorf("%s: reverted is %t: %v", name, reverted, m.rolloutOf(2))
 		}
+	}
+}
+
+func TestOutdatedRevertMakesWritersYield(t *testing.T) {
+	t.Parallel()
+	outdate := func(m *rolling) (yieldUntil int64) {
+		verdict := m.reverting(2, 2)
+		m.ok(change("edge", resource(fsm.TypeListener, "l", fmt.Sprint("typo", m.fleet().Revision))))
+		m.ok(verdict)
+		return m.fleet().Proof.YieldUntil
+	}
+	old := rollingAt(t, fsm.LevelSpans-1, 3)
+	old.complete("typo")
+	if outdate(old) != 0 {
+		t.Errorf("a new field is stored below its level: %v", old.fleet())
+	}
+
+	m := rollingAt(t, fsm.LevelSpans, 3)
+	m.complete("typo")
+	first := outdate(m)
+	if first <= m.now {
+		t.Fatalf("writers do not yield: %v", m.fleet())
+	}
+	m.now = first
+	if outdate(m) != first {
+		t.Errorf("writers get no turn between two attempts: %v", m.fleet())
+	}
+	m.now += int64(10 * time.Second)
+	if outdate(m) <= m.now {
+		t.Errorf("writers yield only once: %v", m.fleet())
+	}
+	m.ok(m.reverting(2, 2))
+	if m.listener() != "1" || m.fleet().Proof.YieldUntil != 0 {
+		t.Errorf("writers still yield after the revert: %v", m.fleet())
 	}
 }
 

@@ -70,7 +70,8 @@ type Checker struct {
 type fleetKey struct{ tenant, fleet string }
 
 type watch struct {
-	mu      sync.Mutex // held during an evaluation
+	// busy has an element during an evaluation. Waiting for a mutex would stop the clock of a simulation.
+	busy    chan struct{}
 	lineage lineage
 	checks  map[checkKey]*check
 }
@@ -95,12 +96,14 @@ func (c *Checker) Run(ctx context.Context) error {
 		for wait.Sleep(ctx, interval) {
 			for key := range c.unstableFleets() {
 				w := c.watch(key)
-				if !w.mu.TryLock() {
+				select {
+				case w.busy <- struct{}{}:
+				default:
 					continue // a slow fleet does not delay the others
 				}
 				c.acquireSlot()
 				working.Go(func() {
-					defer w.mu.Unlock()
+					defer func() { <-w.busy }()
 					defer c.releaseSlot()
 					c.evaluate(ctx, key, w, 0)
 				})
@@ -114,8 +117,8 @@ func (c *Checker) Run(ctx context.Context) error {
 func (c *Checker) Conclude(ctx context.Context, tenant, fleet string, revision uint64) {
 	key := fleetKey{tenant, fleet}
 	w := c.watch(key)
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	w.busy <- struct{}{}
+	defer func() { <-w.busy }()
 	c.acquireSlot()
 	defer c.releaseSlot()
 	c.evaluate(ctx, key, w, revision)
@@ -144,7 +147,7 @@ func (c *Checker) watch(key fleetKey) *watch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.watches[key] == nil {
-		c.watches[key] = &watch{}
+		c.watches[key] = &watch{busy: make(chan struct{}, 1)}
 	}
 	return c.watches[key]
 }

@@ -95,6 +95,8 @@ type world struct {
 
 	// translator is the translator's version, or "" for a fleet without documents.
 	translator string
+	// hasSiteDocument means that a document changes together with the routes.
+	hasSiteDocument bool
 
 	configs  map[uint64][]route
 	backends map[string]journal.Outcome
@@ -339,6 +341,12 @@ func (w *world) changeTo(routes []route) *fsmpb.ChangeFleet {
 		body, err := proto.Marshal(m)
 		w.check(err)
 		change.Upsert = append(change.Upsert, &fsmpb.Resource{TypeUrl: id[0], Name: id[1], Body: body, Hash: fsm.ResourceHash(body, nil, 0)})
+	}
+	if w.hasSiteDocument {
+		body := fmt.Append(nil, routes)
+		document := &fsmpb.Resource{TypeUrl: fsm.TypeDocument, Name: "HTTPRoute/default/x", Body: body, Hash: fsm.ResourceHash(body, nil, 0)}
+		change.Translated = true
+		change.Upsert = append(change.Upsert, document)
 	}
 	if w.translator != "" {
 		w.addTranslation(change)

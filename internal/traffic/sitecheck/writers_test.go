@@ -19,7 +19,8 @@ import (
 // for a quiet fleet.
 type writer struct {
 	period time.Duration
-	// documents means that the cluster is generated from a document.
+	// documents means that the cluster is generated from a document. So are the sites, and each write then
+	// outdates their revert.
 	documents bool
 }
 
@@ -30,7 +31,13 @@ func unrelatedWriters() []writer {
 		return []writer{{}, {period: time.Minute}, {period: 300 * time.Millisecond, documents: true}}
 	}
 	if !short.Soaking() {
-		return []writer{{}, {period: time.Minute}, {period: 10 * time.Second, documents: true}, {period: time.Second, documents: true}, {period: fastest}}
+		return []writer{
+			{},
+			{period: time.Minute},
+			{period: 10 * time.Second, documents: true},
+			{period: 200 * time.Millisecond, documents: true},
+			{period: fastest},
+		}
 	}
 	all := []writer{{}}
 	for _, period := range []time.Duration{time.Minute, 10 * time.Second, 3 * time.Second, time.Second, 300 * time.Millisecond, fastest} {
@@ -86,6 +93,9 @@ func (w *world) beside(x writer, seed uint64) {
 			case <-w.t.Context().Done():
 				return
 			case <-time.After(x.period/2 + jitter):
+			}
+			if f, _ := w.State().Fleet(tenant, fleet); time.Now().UnixNano() < f.Proof.YieldUntil {
+				continue // the API makes the write wait
 			}
 			if result, _ := w.Propose(w.t.Context(), x.change(w, n)); result.Code != "" {
 				w.t.Errorf("the writer's change was refused: %v", result)
@@ -151,9 +161,11 @@ func TestSitesBesideUnrelatedWrites(t *testing.T) {
 // check runs the scenario until its change is stable or undone, and returns the first violation.
 func (s siteScenario) check(t *testing.T, x writer, seed uint64) string {
 	t.Helper()
-	w := newWorld(t, seed, []int{5, 1}[seed%2], shop("old"), wiki("old"))
+	w := newEmptyWorld(t, seed, []int{5, 1}[seed%2], fsm.SupportedLevel)
+	w.hasSiteDocument = x.documents
+	w.apply(shop("old"), wiki("old"))
 	w.canProbe.Store((seed+1)/2%2 == 1)
-	w.commitTime = 10 * time.Millisecond
+	w.commitTime = 500 * time.Millisecond // a large fleet takes that long to translate
 	w.visitors = []visitors{{site: "shop", path: "/", rate: steady(5)}}
 	w.run(10 * time.Second)
 	w.beside(x, seed)
