@@ -79,6 +79,23 @@ func TestNextStepsAreNotRepeatedToAPerson(t *testing.T) {
 	}
 }
 
+func TestChangedSettingsReplaceTheListOfDocuments(t *testing.T) {
+	const generated = "generated resources:"
+	x := newExposeTest(t)
+	person := func(line string) *result {
+		t.Helper()
+		return asPerson(t, x.server, line).exits(cli.ExitDone)
+	}
+	person("expose a.test 10.0.0.5:80 --no-tls").prints("HTTPRoute/default/a.test", generated)
+	person("expose a.test --compress --dry-run").prints("BackendTrafficPolicy/default/a.test", generated)
+	person("expose a.test --compress").prints("fleet edge: revision 2", "  + compress: true").
+		omits("BackendTrafficPolicy/").omits(generated)
+
+	x.run("expose a.test --without compress").exits(cli.ExitDone).
+		prints("BackendTrafficPolicy/default/a.test", generated).omits("compress: true")
+	person("expose a.test --delete").prints("HTTPRoute/default/a.test", generated)
+}
+
 func TestLogsAdviseAPersonOnlyWithoutEntries(t *testing.T) {
 	const route = "GET /tenants/default/fleets/edge/requests"
 	s := newCanned(t)

@@ -89,14 +89,28 @@ func (l List) summarizeGenerated() string {
 
 // sayChanged prints the new revision, or that nothing differs.
 func sayChanged(env *cli.Env, fleet string, c *wire.Changed) {
-	if changes := NewList(c.Documents, c.Changed); changes.Empty() {
-		env.Say("fleet %s: no difference, revision %d stays", fleet, c.Revision)
-	} else {
-		env.Say("fleet %s: revision %d, %s", fleet, c.Revision, changes)
-		SayChanges(env, changes)
-	}
+	changes := NewList(c.Documents, c.Changed)
+	sayRevision(env, fleet, c.Revision, changes)
+	SayChanges(env, changes)
 	env.Warn(c.Warnings)
 	env.Advise(c.Notices)
+}
+
+// SayChangedSettings prints the new revision with a diff of a site's settings. The diff replaces the
+// documents and generated resources, which would describe the same change again.
+func SayChangedSettings(env *cli.Env, fleet string, c *wire.Changed, diff []string) {
+	sayRevision(env, fleet, c.Revision, NewList(c.Documents, c.Changed))
+	SayDiffLines(env, diff)
+	env.Warn(c.Warnings)
+	env.Advise(c.Notices)
+}
+
+func sayRevision(env *cli.Env, fleet string, revision uint64, changes List) {
+	if changes.Empty() {
+		env.Say("fleet %s: no difference, revision %d stays", fleet, revision)
+	} else {
+		env.Say("fleet %s: revision %d, %s", fleet, revision, changes)
+	}
 }
 
 // SayRadius prints what a change does to the proxies.

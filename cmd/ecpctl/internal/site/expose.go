@@ -241,12 +241,24 @@ func (e *exposure) sayChange() error {
 	if e.DryRun {
 		return change.ShowPreview(e.Env, e.c, &e.f.Flags, &change.Plan{}, applied)
 	}
-	change.SayApplied(e.Env, e.Fleet, applied)
-	if isUpdate := done.Previous != nil && done.Spec != nil; isUpdate && e.HasHumanReader() {
-		change.SayDiffLines(e.Env, diffSettings(sitefile.Settings(done.Previous), sitefile.Settings(done.Spec)))
+	if diff := e.shownSettings(); len(diff) > 0 && done.Change != nil {
+		change.SayChangedSettings(e.Env, e.Fleet, done.Change, diff)
+	} else {
+		change.SayApplied(e.Env, e.Fleet, applied)
 	}
 	e.sayPasswords()
 	return nil
+}
+
+// shownSettings returns the diff of an updated site's settings if a person reads the output. Scripts
+// get none, because they may match the list of documents that it replaces.
+func (e *exposure) shownSettings() []string {
+	done := &e.Result
+	isUpdate := done.Previous != nil && done.Spec != nil
+	if !isUpdate || !e.HasHumanReader() {
+		return nil
+	}
+	return diffSettings(sitefile.Settings(done.Previous), sitefile.Settings(done.Spec))
 }
 
 // sayActions prints the actions and notices that have not been printed yet.
