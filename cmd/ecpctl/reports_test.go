@@ -84,3 +84,17 @@ func TestReportedRestores(t *testing.T) {
 		t.Errorf("printed %s", r.out)
 	}
 }
+
+func TestReportedChangesNameTheirSubjects(t *testing.T) {
+	t.Parallel()
+	s := newCanned(t)
+	s.on("GET /tenants/default/reports/changes", 200, wire.Report[wire.ReportedChange]{Items: []wire.ReportedChange{
+		{Kind: "source_changed", Data: []byte(`{"name": "inventory", "state": "following"}`)},
+		{Kind: "secret_put", Data: []byte(`{"name": "edge-tls"}`)},
+		{Kind: "upgrade_moved", Data: []byte(`{"version": "1.40.2", "wave": 2}`)},
+		{Kind: "revision_created", Changes: 2, Data: []byte(`{}`)},
+	}})
+	want := []string{"following, source inventory", "secret edge-tls", "Envoy 1.40.2, wave 2"}
+	ecpctl(t, s.url, "", "reports", "changes").exits(cli.ExitDone).prints(want...).prints("2 changes\n")
+	ecpctl(t, s.url, "", "reports", "changes", "-o", "csv").exits(cli.ExitDone).prints(want...)
+}

@@ -40,7 +40,7 @@ func computedEventColumns() []cli.ComputedColumn {
 func computedChangeColumns() []cli.ComputedColumn {
 	return []cli.ComputedColumn{
 		cli.Computed("revision", func(c wire.ReportedChange) any { return eventRevision(c.Data) }),
-		cli.Computed("what", func(c wire.ReportedChange) string { return describeEvent(wire.Event{Data: c.Data}) }),
+		cli.Computed("what", describeChange),
 	}
 }
 

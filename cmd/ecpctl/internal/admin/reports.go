@@ -153,14 +153,19 @@ func changeRows(t *cli.Table, page *wire.Report[wire.ReportedChange]) {
 	t.Row("AT", "BY", "FLEET", "KIND", "WHAT")
 	for _, c := range page.Items {
 		restoresAfter(c.Seq)
-		words := describeEvent(wire.Event{Data: c.Data})
+		words := describeChange(c)
 		generated := change.NewList(c.Documents, c.Changed).Generated // not counted, as in the history
 		if n := c.Changes + c.DocumentChanges - len(generated); n > 0 {
-			words = cli.Plural(n, "change") + ", " + words
+			words = cli.Plural(n, "change") + cli.Prefixed(", ", words)
 		}
 		t.Row(c.At, c.By, c.Fleet, c.Kind, words)
 	}
 	restoresAfter(0)
+}
+
+// describeChange describes a change in the words of the history, which depend on the event's kind.
+func describeChange(c wire.ReportedChange) string {
+	return describeEvent(wire.Event{Kind: c.Kind, Data: c.Data})
 }
 
 func reportConvergence(env *cli.Env) *cobra.Command {
