@@ -96,7 +96,7 @@ func (p *planner) run(ctx context.Context) error {
 		return err
 	}
 	if err := p.addRaw(); err != nil {
-		return err
+		return cmp.Or(p.explainCopies(ctx), err)
 	}
 	if err := p.report(ctx); err != nil {
 		return err
@@ -326,6 +326,21 @@ func (p *planner) addRaw() error {
 	refusal := problem.New(wire.CodeGeneratedResource,
 		"in a fleet with documents, names that start with %q are reserved for generated resources; nothing was stored", fsm.GeneratedPrefix)
 	refusal.Errors = errs
+	return refusal
+}
+
+// explainCopies returns the errors in the documents of a request that addRaw has refused, or nil. A
+// document with an error, such as a secret that is restricted to the fleet that it was copied from,
+// generates other resources, so valid copies of those look like misuses of the reserved prefix. The
+// code remains that of addRaw, because clients may depend on it.
+func (p *planner) explainCopies(ctx context.Context) error {
+	hasCopies := slices.ContainsFunc(p.req.Upsert, func(res *fsmpb.Resource) bool { return reserved(res.GetName()) })
+	var cause *wire.Problem
+	if !hasCopies || !errors.As(p.report(ctx), &cause) {
+		return nil
+	}
+	refusal := problem.New(wire.CodeGeneratedResource, "%s", cause.Detail)
+	refusal.Errors = cause.Errors
 	return refusal
 }
 
