@@ -54,6 +54,7 @@ These phases run only if --phases names them:
 
   constant-churn  every fleet's endpoints change up to ten times a second
   small-fleet     like churn, but times a change to ten other proxies during each push
+  busy-fleet      the first fleet gets twenty revisions a second, which are timed
 
 The simulated proxies compete with the nodes for the CPU, which real ones do not. To measure
 the nodes, use --proxy-nice 19. That also slows the proxies, which softens a reconnect storm.

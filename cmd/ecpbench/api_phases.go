@@ -41,6 +41,7 @@ func apiPhases() []apiPhase {
 		{"rollout", (*scaleRun).rollOut, true},
 		{"restart", (*scaleRun).restartNodes, false},
 		{"kill", (*scaleRun).killLeader, false},
+		{"busy-fleet", (*scaleRun).reviseConstantly, true}, // it leaves revisions that are not stable
 	}
 }
 
@@ -178,6 +179,7 @@ func (r *scaleRun) addLatencies(timings []apiTiming, steady bool) {
 			r.violate(violatedLatency, "the p99 of %s is %.0f ms; the target is %v", class, p99, maxLatency)
 		}
 	}
+	r.add("GET routes and writes under 100 ms", "%", percentOnTime(timings))
 	if !steady {
 		return
 	}
@@ -186,6 +188,21 @@ func (r *scaleRun) addLatencies(timings []apiTiming, steady bool) {
 		r.add(path+", p50", "ms", quantile(took, 0.5))
 		r.add(path+", max", "ms", quantile(took, 1))
 	}
+}
+
+// percentOnTime returns the share of the reads and writes that have succeeded within maxLatency.
+func percentOnTime(timings []apiTiming) float64 {
+	all, onTime := 0, 0
+	for _, t := range timings {
+		if t.class == classHealth {
+			continue
+		}
+		all++
+		if t.err == nil && t.took < maxLatency {
+			onTime++
+		}
+	}
+	return 100 * float64(onTime) / float64(max(1, all))
 }
 
 func (r *scaleRun) addFailures(timings []apiTiming) {

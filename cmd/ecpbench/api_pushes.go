@@ -14,6 +14,8 @@ const (
 	smallFleetDelay = 100 * time.Millisecond
 	// constantChurnEvery is far less than a push to thousands of proxies takes, so pushes never pause.
 	constantChurnEvery = 100 * time.Millisecond
+	// busyFleetEvery is the time between two revisions in the busy-fleet phase.
+	busyFleetEvery = 50 * time.Millisecond
 )
 
 // push changes every fleet's endpoints, and records the time until the last proxy has them.
@@ -37,6 +39,36 @@ func (r *scaleRun) churnConstantly(ctx context.Context) error {
 		}
 	}
 	return r.push(ctx)
+}
+
+// reviseConstantly times revisions of the first fleet with the default strategy. They accumulate until they
+// are stable, which must not make the later ones more expensive.
+func (r *scaleRun) reviseConstantly(ctx context.Context) error {
+	usedBefore, _, err := r.usedCPU()
+	if err != nil {
+		return err
+	}
+	ticker := time.NewTicker(busyFleetEvery)
+	defer ticker.Stop()
+	var took []float64
+	for until := time.Now().Add(r.options.lasting); len(took) == 0 || time.Now().Before(until); {
+		<-ticker.C
+		r.markers.Cluster++
+		began := time.Now()
+		if err := r.putClusters(ctx, 0, nil, 0); err != nil {
+			return err
+		}
+		took = append(took, micros(time.Since(began))/1000)
+	}
+	used, _, err := r.usedCPU()
+	if err != nil {
+		return err
+	}
+	slices.Sort(took)
+	r.add("a revision, p50", "ms", quantile(took, 0.5))
+	r.add("a revision, p99", "ms", quantile(took, 0.99))
+	r.add("node CPU per revision", "us", micros(used-usedBefore)/float64(len(took)))
+	return nil
 }
 
 // pushBesideSmallFleet times a change to the small fleet during a push to all others.

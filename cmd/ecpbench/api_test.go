@@ -48,6 +48,7 @@ func TestAPI(t *testing.T) {
 	for _, name := range []string{
 		"rest: a fleet's status, p99", "rest: other GET routes, p99",
 		"churn: until the last proxy has a change, p50", "small-fleet: until the last proxy has a change, p50",
+		"busy-fleet: a revision, p50",
 	} {
 		if f := r.Servers[0].figure("20 proxies, " + name); f == nil || f.Value <= 0 {
 			t.Errorf("%s: %+v", name, f)
@@ -73,6 +74,19 @@ func TestOnlyAReleaseMayLackRoutes(t *testing.T) {
 		if got := r.lacksRoute(apiTiming{err: err}); got != c.want {
 			t.Errorf("%s, %s: got %t", c.kind, c.code, got)
 		}
+	}
+}
+
+func TestShareOfTimelyRequests(t *testing.T) {
+	timings := []apiTiming{
+		{apiRequest{class: classHealth}, "a", time.Millisecond, nil},
+		{apiRequest{class: classRead}, "a", 99 * time.Millisecond, nil},
+		{apiRequest{class: classRead}, "a", time.Millisecond, io.EOF},
+		{apiRequest{class: classWrite}, "a", 100 * time.Millisecond, nil},
+		{apiRequest{class: classWrite}, "a", time.Second, nil},
+	}
+	if got := percentOnTime(timings); got != 25 {
+		t.Errorf("got %v%%, want 25%%", got)
 	}
 }
 
