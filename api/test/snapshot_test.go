@@ -153,6 +153,41 @@ func TestRestoreOfAnotherCluster(t *testing.T) {
 	}
 }
 
+// TestRestoreRefusalNamesEveryStep checks that the first refusal names all that the restore needs.
+func TestRestoreRefusalNamesEveryStep(t *testing.T) {
+	t.Parallel()
+	stable := string(newRig(t).withFleet().get(snapshotPath).raw)
+	rolling := newRolling(t)
+	rolling.change(cluster("new", ""))
+	unstable := string(rolling.get(snapshotPath).raw)
+	withKey := func(_ *rig, _ *api.Config, d *api.Deps) { d.Signer = testkit.Signer("ours") }
+
+	for _, c := range []struct {
+		name, backup, query string
+		options             []option
+		force, resume       bool
+	}{
+		{name: "a node without a key", backup: stable},
+		{name: "unsigned", backup: stable, options: []option{withKey}, force: true},
+		{name: "already forced", backup: stable, query: "?force=true", options: []option{withKey}},
+		{name: "unsigned and unstable", backup: unstable, options: []option{withKey}, force: true, resume: true},
+	} {
+		r := newRig(t, c.options...)
+		r.ledger.st = fsm.New()
+		r.ledger.apply(initCluster("c2", "e9"))
+		detail := r.put(snapshotPath+c.query, c.backup, "Content-Type", wire.MediaSnapshot).refused(wire.CodeForeignSnapshot).Detail
+		for text, want := range map[string]bool{
+			"from_cluster=c1 ":                         true,
+			"force=true ":                              c.force,
+			"resume the rollout of fleet default/edge": c.resume,
+		} {
+			if strings.Contains(detail, text) != want {
+				t.Errorf("%s: the refusal should contain %q: %v, but it is: %s", c.name, text, want, detail)
+			}
+		}
+	}
+}
+
 func TestRestoreListsPausedFleets(t *testing.T) {
 	t.Parallel()
 	r := newRolling(t)
