@@ -28,6 +28,7 @@ KILLS     ?= 100
 SCHEDULES ?= 1000
 PACKAGES  ?= ./...
 RUNS      ?= 10
+PROXIES   ?= 2000
 
 # Every command uses the same build flags, so that all of them share the build cache. grpcnotrace
 # omits gRPC's trace pages, which would stop the linker from removing unused methods. The binaries
@@ -64,6 +65,12 @@ help: ## List the targets
 run: COMMANDS := ./cmd/envoy-control-plane ./cmd/ecpctl
 run: build envoy ## Build and start a local cluster with Postgres, Envoy and a sample fleet
 	@exec bin/envoy-control-plane dev $(DEV_FLAGS)
+
+# Unlike a plain "go run", this has the build flags of make run, so it reuses the compiled packages.
+.PHONY: proxies
+proxies: COMMANDS := ./cmd/ecpbench
+proxies: build ## Connect simulated proxies to the cluster of make run, until Ctrl-C (PROXIES=2000)
+	@exec bin/ecpbench proxies --proxies $(PROXIES)
 
 .PHONY: build
 build: ## Build the binaries into bin/

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/dev"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/devctl"
 )
 
 func devCommand() *cobra.Command {
@@ -18,7 +19,8 @@ demo service, and a sample site with traffic and a few failing pages. Each node 
 a separate process, so you can kill one to see a failover. The command prints all
 addresses and some commands to try.
 Ctrl-C stops everything; the data in --dir is kept, with your changes to the
-sample. Only --reset or another --port-offset applies the sample again.`,
+sample. Only --reset or another --port-offset applies the sample again.
+Run the subcommands in another terminal, while the cluster is running.`,
 		Example: `  envoy-control-plane dev
   envoy-control-plane dev --nodes 1 --postgres none --reset  # one new node, no archive
   envoy-control-plane dev --port-offset 1000 --dir /tmp/other --envoys 2  # a second cluster on this host`,
@@ -39,6 +41,7 @@ sample. Only --reset or another --port-offset applies the sample again.`,
 	flags.IntVar(&o.PortOffset, "port-offset", 0, "offset added to every port number, to avoid conflicts with other programs")
 	flags.StringVar(&o.Postgres, "postgres", "auto", "Postgres for the archive: auto, none, or a database URL")
 	flags.BoolVar(&o.Reset, "reset", false, "delete the contents of --dir before starting")
+	cmd.AddCommand(devctl.Commands()...)
 	cmd.AddCommand(&cobra.Command{
 		Use: "upstream ADDRESS NAME", Hidden: true, Args: cobra.ExactArgs(2), Short: "Run a demo upstream for the dev command",
 		RunE: func(cmd *cobra.Command, args []string) error { return dev.Serve(cmd.Context(), args[0], args[1]) },

@@ -63,6 +63,9 @@ type cluster struct {
 	nodes     []*launch.Node
 	envoys    []*launch.Envoy
 	noEnvoy   error // why there are none, if some were wanted
+
+	// stopControl stops the control API of the subcommands. It is nil until everything has started.
+	stopControl func(context.Context) error
 }
 
 // Run starts everything, applies the sample fleet unless an earlier run has done so, prints the
@@ -90,7 +93,10 @@ func Run(ctx context.Context, o Options) error {
 			return err
 		}
 	}
-	c.printTour()
+	nodes := newSupervisor(c)
+	if err := nodes.serveAndPrintTour(); err != nil {
+		return err
+	}
 	ctx, stopLoad := context.WithCancel(ctx)
 	var load sync.WaitGroup
 	defer load.Wait()
@@ -99,7 +105,7 @@ func Run(ctx context.Context, o Options) error {
 	load.Go(func() {
 		c.sendLoad(ctx, sampleHost, sitePort, "/checkout", "/admin", "/search", "/", "/cart", "/", "/cart", "/")
 	})
-	return c.keepRunning(ctx)
+	return nodes.run(ctx)
 }
 
 // check checks the options, the programs and the ports before anything starts.
@@ -133,7 +139,7 @@ func (c *cluster) check() error {
 		return fmt.Errorf("dev: %w", err)
 	}
 	c.Dir = dir
-	if _, err := os.Stat(filepath.Join(c.Dir, nodeID(c.Nodes))); err == nil {
+	if _, err := os.Stat(filepath.Join(c.Dir, nodeID(c.countNodes()))); err == nil {
 		return fmt.Errorf("dev: %s contains the data of a cluster with more than %d nodes: use --reset, another --dir, or more --nodes", c.Dir, c.Nodes)
 	}
 	return os.MkdirAll(c.Dir, 0o750)
@@ -146,9 +152,8 @@ func (c *cluster) takenPorts() []string {
 		ports = append(ports, c.port(upstreamPort)+i)
 	}
 	ports = append(ports, c.port(inventoryPort))
-	for i := range c.Nodes {
-		p := launch.PortsAt(c.PortOffset + i)
-		ports = append(ports, p.HTTP, p.Metrics, p.XDS, p.Raft, p.Gossip)
+	for i := range c.countNodes() {
+		ports = append(ports, c.nodePorts(i)...)
 	}
 	for i := range c.Envoys {
 		ports = append(ports, c.port(adminPort)+i)
@@ -156,6 +161,15 @@ func (c *cluster) takenPorts() []string {
 	if c.Envoys > 0 {
 		ports = append(ports, c.port(listenerPort), c.port(sitePort))
 	}
+	return portsInUse(ports)
+}
+
+func (c *cluster) nodePorts(i int) []int {
+	p := launch.PortsAt(c.PortOffset + i)
+	return []int{p.HTTP, p.Metrics, p.XDS, p.Raft, p.Gossip}
+}
+
+func portsInUse(ports []int) []string {
 	var taken []string
 	for _, port := range ports {
 		if inUse(port) {
@@ -177,54 +191,20 @@ func (c *cluster) say(format string, args ...any) { fmt.Fprintf(c.Out, format+"\
 
 func (c *cluster) port(base int) int { return base + c.PortOffset }
 
-// keepRunning restarts nodes that die, until ctx ends.
-func (c *cluster) keepRunning(ctx context.Context) error {
-	died := make(chan int)
-	watch := func(i int) {
-		select {
-		case <-c.nodes[i].Done():
-		case <-ctx.Done():
-			return
-		}
-		select {
-		case died <- i:
-		case <-ctx.Done():
-		}
-	}
-	for i := range c.nodes {
-		go watch(i)
-	}
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case i := <-died:
-			c.say("%s exited; restarting it in %s", c.nodes[i].ID, restartWait)
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-time.After(restartWait):
-			}
-			node, err := launch.StartNode(c.options(i))
-			if err != nil {
-				return err
-			}
-			c.nodes[i] = node
-			go watch(i)
-		}
-	}
-}
-
 // stop stops everything: the Envoys first, then the nodes, then the database.
 func (c *cluster) stop() {
-	c.say("stopping ...")
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
+	var problem error
+	if c.stopControl != nil {
+		problem = c.stopControl(ctx) // first, so that no node is added while the others stop
+	}
+	c.say("stopping ...")
 	var group errgroup.Group
 	for _, e := range c.envoys {
 		group.Go(func() error { return e.Stop(ctx) })
 	}
-	problem := group.Wait()
+	problem = errors.Join(problem, group.Wait())
 	for _, n := range c.nodes {
 		group.Go(func() error { return n.Stop(ctx) })
 	}

@@ -88,8 +88,12 @@ func (c *cluster) options(i int) launch.NodeOptions {
 		"PEER_TLS=only", "PEER_CERT=" + c.certificate(o.ID) + ".crt", "PEER_KEY=" + c.certificate(o.ID) + ".key", "PEER_CA=" + c.authority(pki.Nodes),
 		"XDS_TLS=accept", "PKI_DIR=" + c.pki(), "XDS_CLIENT_CA=" + c.authority(pki.Proxies), "SOURCE_NETWORKS=127.0.0.0/8",
 	}
-	if c.Nodes > 1 {
+	// An added node expects no others, so it only joins, and never bootstraps a cluster.
+	added := i >= c.Nodes
+	if !added {
 		o.Expect = c.Nodes
+	}
+	if added || c.Nodes > 1 {
 		for n := range c.Nodes {
 			o.Join = append(o.Join, launch.Loopback(launch.PortsAt(c.PortOffset+n).Gossip))
 		}
@@ -100,25 +104,33 @@ func (c *cluster) options(i int) launch.NodeOptions {
 // certificate returns where the certificate of a node is, without .crt and .key.
 func (c *cluster) certificate(node string) string { return filepath.Join(c.pki(), node) }
 
-func (c *cluster) startNodes(ctx context.Context) error {
-	c.say("starting the control plane ...")
+// startNode issues the certificate of node i, starts the node, and appends it to c.nodes.
+func (c *cluster) startNode(i int) error {
 	authority, err := pki.Open(c.pki(), pki.Nodes)
 	if err != nil {
 		return fmt.Errorf("dev: %w", err)
 	}
-	for i := range c.Nodes {
-		pair, err := authority.Issue(pki.Request{Who: spiffe.Name{Node: nodeID(i)}, For: certificateLife})
-		if err == nil {
-			err = pair.Write(c.certificate(nodeID(i)))
-		}
-		if err != nil {
-			return fmt.Errorf("dev: cannot issue a node certificate: %w", err)
-		}
-		node, err := launch.StartNode(c.options(i))
-		if err != nil {
+	pair, err := authority.Issue(pki.Request{Who: spiffe.Name{Node: nodeID(i)}, For: certificateLife})
+	if err == nil {
+		err = pair.Write(c.certificate(nodeID(i)))
+	}
+	if err != nil {
+		return fmt.Errorf("dev: cannot issue a node certificate: %w", err)
+	}
+	node, err := launch.StartNode(c.options(i))
+	if err != nil {
+		return err
+	}
+	c.nodes = append(c.nodes, node)
+	return nil
+}
+
+func (c *cluster) startNodes(ctx context.Context) error {
+	c.say("starting the control plane ...")
+	for i := range c.countNodes() {
+		if err := c.startNode(i); err != nil {
 			return err
 		}
-		c.nodes = append(c.nodes, node)
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	for _, node := range c.nodes {

@@ -162,7 +162,8 @@ func TestDev(t *testing.T) {
 	}
 }
 
-// TestDevRestart checks that a restart keeps the user's changes to the sample, even those that break it.
+// TestDevRestart checks that a restart keeps the user's changes to the sample, even those that break it,
+// and that a snapshot brings them back after a reset.
 func TestDevRestart(t *testing.T) {
 	start := func(dir string, offset int, args ...string) *devCluster {
 		t.Helper()
@@ -188,6 +189,14 @@ func TestDevRestart(t *testing.T) {
 		t.Helper()
 		testkit.Eventually(t, want+" at "+path, func() error { return routed(10000+d.offset, path, want) })
 	}
+	subcommand := func(d *devCluster, want string, args ...string) {
+		t.Helper()
+		args = slices.Concat([]string{"dev"}, args, []string{"--dir", d.dir})
+		out, err := exec.CommandContext(t.Context(), filepath.Join(bin, "envoy-control-plane"), args...).CombinedOutput()
+		if !strings.Contains(string(out), want) {
+			t.Fatalf("%v ended with %v, and did not print %q:\n%s", args, err, want, out)
+		}
+	}
 	// Without a route for /, nothing that dev could wait for responds with 200.
 	const onlyHello = `{"@type": "type.googleapis.com/envoy.config.route.v3.RouteConfiguration", "name": "edge",
 		"virtual_hosts": [{"name": "all", "domains": ["*"], "routes": [
@@ -210,8 +219,17 @@ func TestDevRestart(t *testing.T) {
 	d = start(d.dir, devOffset())
 	serves(d, "/", `"upstream": "demo-`)
 	ecpctl(d, onlyHello, "apply", "-f", "-", "--fleet", "edge", "--force", "--strategy", "now", "--wait")
+	snapshot := filepath.Join(t.TempDir(), "backup.snapshot")
+	ecpctl(d, "", "backup", snapshot)
+	subcommand(d, "node-1 has joined", "add-node")
 	d.stop()
 
+	// A reset forgets the added node, and replaces the cluster's ID and keys.
 	d = start(d.dir, d.offset, "--reset")
 	serves(d, "/", `"upstream": "demo-`)
+	subcommand(d, "a cluster of one node has no follower", "follower")
+	subcommand(d, "--force", "restore", snapshot)
+	serves(d, "/hello", "Hello")
+	d.stop()
+	subcommand(d, "no development cluster is running", "kill-leader")
 }

@@ -127,6 +127,10 @@ var exceptions = []struct {
 	before, after string
 }{
 	{is: regexp.MustCompile(`^(helm|kubectl|envoy-control-plane create-keys) `), elsewhere: "it needs a Kubernetes cluster, see internal/test/kubernetes"},
+	{
+		is:        regexp.MustCompile(`envoy-control-plane dev (follower|kill-leader|add-node|restore)\b`),
+		elsewhere: "it needs the data directory of make run, see TestPrintedCommandsOfTutorial",
+	},
 	{is: regexp.MustCompile(`^sudo |\bssh \S+ sudo envoy-control-plane keys `), elsewhere: "it changes the machine, see deploy/packages"},
 	{is: regexp.MustCompile(`ingress check .*--old `), elsewhere: "it needs nginx, see TestIngressComparison in internal/test/gateway"},
 	{is: regexp.MustCompile(`\* root ecpctl status`), elsewhere: "it is a line for cron, see TestStatus"},
