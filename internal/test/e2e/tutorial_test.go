@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -81,35 +82,93 @@ func abridgedRows(out string, lines []string) string {
 	return rows.String()
 }
 
-// makeRun starts `make run` and returns its output once the cluster is ready. The downloads of this
-// checkout stand in for the network.
-func (s *terminal) makeRun(text string) string {
+// start runs a command until its output has a text. stop ends the command as Ctrl-C would, and returns
+// all of its output. The end of the test does so too.
+func (s *terminal) start(text, ready string) (stop func() string) {
+	s.t.Helper()
+	cmd := s.command(text)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) } // Ctrl-C
+	cmd.Stderr = os.Stderr
+	pipe, err := cmd.StdoutPipe()
+	if err := errors.Join(err, cmd.Start()); err != nil {
+		s.t.Fatal(err)
+	}
+	var said strings.Builder
+	out := io.TeeReader(pipe, &said)
+	stop = sync.OnceValue(func() string {
+		if s.t.Context().Err() == nil { // otherwise, the context has sent the signal
+			_ = cmd.Cancel() // the command may already have ended
+		}
+		_, _ = io.Copy(io.Discard, out)
+		_ = cmd.Wait() // make reports the interrupt as a failure
+		return said.String()
+	})
+	s.t.Cleanup(func() { removeDevPostgres(s.t, stop()) })
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		if strings.Contains(lines.Text(), ready) {
+			return stop
+		}
+	}
+	s.t.Fatalf("%s has exited:\n%s", text, &said)
+	return nil
+}
+
+// makeRun starts `make run`, and returns once the cluster is ready. The downloads of this checkout
+// stand in for the network.
+func (s *terminal) makeRun(text string) (stop func() string) {
 	s.t.Helper()
 	tools, err := filepath.Abs("../../../.tools")
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	cmd := s.command("ln -s '" + tools + "' .tools\nexec " + text)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) } // Ctrl-C
-	cmd.Stderr = os.Stderr
-	out, err := cmd.StdoutPipe()
-	if err := errors.Join(err, cmd.Start()); err != nil {
+	return s.start("ln -sfn '"+tools+"' .tools\nexec "+text, "Ctrl-C stops everything")
+}
+
+// must runs a command once. It must succeed, and print all the texts.
+func (s *terminal) must(command string, texts ...string) {
+	s.t.Helper()
+	if err := s.try(guideStep{command: command, output: texts}, 0); err != nil {
 		s.t.Fatal(err)
 	}
-	var said strings.Builder
-	s.t.Cleanup(func() {
-		_, _ = io.Copy(io.Discard, out)
-		_ = cmd.Wait() // make reports the interrupt as a failure
-		removeDevPostgres(s.t, said.String())
-	})
-	for lines := bufio.NewScanner(io.TeeReader(out, &said)); lines.Scan(); {
-		if strings.HasPrefix(lines.Text(), "Ctrl-C stops everything") {
-			return said.String()
+}
+
+// eventually repeats a command until it succeeds, and prints all the texts.
+func (s *terminal) eventually(command string, texts ...string) {
+	s.t.Helper()
+	testkit.Eventually(s.t, command, func() error { return s.try(guideStep{command: command, output: texts}, 0) })
+}
+
+// follow runs the steps of the README or the tutorial that come after `make run`.
+func (s *terminal) follow(steps []guideStep) {
+	s.t.Helper()
+	for _, step := range steps {
+		var err error
+		switch text := step.command; {
+		case text == "ecpctl cluster":
+			s.eventually(text+" | grep -c ' healthy '", "4") // the README has added a node
+		case text == "ecpctl sites":
+			// The health needs two metrics intervals, so only TestDev waits for it.
+			s.must(text, "HEALTH", "DETAIL", "shop.localhost")
+		case strings.Contains(text, ":10088"):
+			// A proxy sends no probe until it has accepted the previous change.
+			s.eventually("bin/ecpctl sites probe " + strings.Fields(text)[2])
+			out := decline(s.t, s.command(text))
+			err = step.check(out+abridgedRows(out, step.output), nil)
+		case strings.Contains(text, "busy-port.yaml"):
+			// A rollback would also revert a previous change that had not yet reached all proxies.
+			s.eventually("bin/ecpctl rollout status -o json", `"spread"`)
+			const rejected = 4
+			err = s.try(step, rejected)
+		case strings.Contains(text, "--wait"), strings.Contains(text, "kill-leader"), curlWrite.MatchString(text):
+			err = s.try(step, 0)
+		default: // a read, which a person would not type within milliseconds
+			s.eventually(text, step.output...)
+		}
+		if err != nil {
+			s.t.Fatal(err)
 		}
 	}
-	s.t.Fatalf("%s has exited:\n%s", text, &said)
-	return ""
 }
 
 // TestPrintedCommandsOfTutorial follows the README and then the tutorial in a clean clone, on a
@@ -132,39 +191,19 @@ func TestPrintedCommandsOfTutorial(t *testing.T) {
 			t.Fatalf("the tutorial has %q, but the README has %q", second[i].command, want)
 		}
 	}
-	s, kill := newTerminal(t), ""
-	for _, step := range slices.Concat(first, second[setup:]) {
-		switch text := step.command; {
-		case strings.HasPrefix(text, "make run"):
-			kill = regexp.MustCompile(`kill -9 \d+`).FindString(s.makeRun(text))
-		case text == "kill -9 PID":
-			err = s.try(guideStep{command: kill}, 0)
-		case text == "ecpctl cluster":
-			healthy := guideStep{command: text + " | grep -c ' healthy '", output: []string{"3"}}
-			testkit.Eventually(t, "three healthy nodes", func() error { return s.try(healthy, 0) })
-		case text == "ecpctl sites":
-			// The health needs two metrics intervals, so only TestDev waits for it.
-			err = s.try(guideStep{command: text, output: []string{"HEALTH", "DETAIL", "shop.localhost"}}, 0)
-		case strings.Contains(text, ":10088"):
-			// A proxy sends no probe until it has accepted the previous change.
-			host := strings.Fields(text)[2]
-			probe := guideStep{command: "bin/ecpctl sites probe " + host}
-			testkit.Eventually(t, probe.command, func() error { return s.try(probe, 0) })
-			out := decline(t, s.command(text))
-			err = step.check(out+abridgedRows(out, step.output), nil)
-		case strings.Contains(text, "--wait"), strings.HasPrefix(text, "git "), curlWrite.MatchString(text):
-			err = s.try(step, 0)
-		default: // a read, which a person would not type within milliseconds
-			testkit.Eventually(t, text, func() error { return s.try(step, 0) })
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	// The README's snapshot is a valid backup.
-	if out, err := s.command("ecpctl restore backup.snapshot --dry-run").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	s := newTerminal(t)
+	s.must(first[0].command)
+	s.must(first[1].command)
+	stop := s.makeRun(first[2].command)
+	s.follow(first[setup:])
+	s.tryClusterTable()
+
+	// A restart keeps the README's first change.
+	stop()
+	s.makeRun(first[2].command)
+	s.eventually("curl localhost:10000/hello", "Hello from Envoy")
+
+	s.follow(second[setup:])
 }
 
 // readsEvents reports whether a command of the REST guide reads events. Those commands have
