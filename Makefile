@@ -96,7 +96,7 @@ $(CONSOLE_TYPES): api/openapi/openapi.yaml Makefile $(OPENAPI_TS)/node_modules/.
 
 .PHONY: pictures
 pictures: console build envoy ## Update the console screenshots in docs/start
-	ECP_PICTURES=$(CURDIR)/bin $(GO_TEST) $(FULL) -run 'TestConsole(Traffic|Sites|Overview)?$$' ./internal/test/e2e
+	ECP_PICTURES=$(CURDIR)/bin $(GO_TEST) $(FULL) -run 'TestConsole(Traffic|Sites|OverviewDuringRollout)?$$' ./internal/test/e2e
 	cp $(addprefix bin/console-,fleet.png mistake.png overview.png routes.png sites.png) docs/start
 	rm bin/console-*.png
 

@@ -157,7 +157,7 @@ func TestConsoleOverview(t *testing.T) {
 	b.accessible()
 	b.fitsPhone()
 	b.saysOnce("No metrics from")
-	b.picture("console-overview")
+	b.picture("console-overview-problems")
 
 	b.followSegments()
 	b.regroup()
