@@ -177,8 +177,8 @@ func TestRestoreRefusalNamesEveryStep(t *testing.T) {
 		r.ledger.apply(initCluster("c2", "e9"))
 		detail := r.put(snapshotPath+c.query, c.backup, "Content-Type", wire.MediaSnapshot).refused(wire.CodeForeignSnapshot).Detail
 		for text, want := range map[string]bool{
-			"from_cluster=c1 ":                         true,
-			"force=true ":                              c.force,
+			"from_cluster=c1 ": true,
+			"force=true ":      c.force,
 			"resume the rollout of fleet default/edge": c.resume,
 		} {
 			if strings.Contains(detail, text) != want {
