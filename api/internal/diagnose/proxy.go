@@ -109,7 +109,8 @@ func (t *tenantCheckup) classifyProxy(row *fsmpb.Proxy) diagnosis.Code {
 	agent := agentstatus.AgentOf(t.st, row)
 	_, hasFleet := t.st.Fleet(t.tenant, row.GetFleet())
 	isRecent := func(s *fsmpb.Stream) bool { return t.age(s.GetSince()) < hotRestartGrace }
-	sharesID := agent == nil && proxies.HasDuplicateID(row.GetStreams()) && !slices.ContainsFunc(row.GetStreams(), isRecent)
+	isDuplicate := proxies.HasDuplicateID(row.GetBuild(), row.GetStreams())
+	sharesID := agent == nil && isDuplicate && !slices.ContainsFunc(row.GetStreams(), isRecent)
 	switch {
 	case agent != nil && t.agents.State(t.st, agent, t.now) == wire.AgentEnvoyUnresponsive:
 		return diagnosis.EnvoyUnresponsive

@@ -12,6 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
+	"github.com/org/envoy-control-plane/internal/envoy/proxyless"
 )
 
 func (s *Service) getProxy(c *rest.Call, st *fsm.State) (any, error) {
@@ -122,7 +123,7 @@ func (s *Service) ProxyJSON(
 	certificate, live := agentReports.Certificate(row), liveStreams(row.GetStreams(), told.streams)
 	out := wire.Proxy{
 		ID: row.GetId(), Tenant: row.GetTenant(), Fleet: row.GetFleet(),
-		Streams: []wire.Stream{}, DuplicateID: HasDuplicateID(live), Status: statusJSON(row),
+		Streams: []wire.Stream{}, DuplicateID: HasDuplicateID(row.GetBuild(), live), Status: statusJSON(row),
 		Build: row.GetBuild(), Labels: rest.LabelsJSON(row.GetLabels()), Types: map[string]wire.TypeStatus{},
 		FirstSeen: rest.Time(row.GetFirstSeen()), ChangedAt: rest.Time(row.GetChangedAt()),
 		CertificateExpiry: rest.Time(certificate.GetNotAfter()), Agent: agents.AgentJSON(c, st, agentstatus.AgentOf(st, row), agentReports),
@@ -197,16 +198,16 @@ func streamJSON(s *fsmpb.Stream, r *fsmpb.StreamReport) wire.Stream {
 	return out
 }
 
-// HasDuplicateID reports whether several Envoys use the same id: their streams come from several hosts, or
-// more than one has all types. One Envoy may have several other streams.
-func HasDuplicateID(streams []*fsmpb.Stream) bool {
+// HasDuplicateID reports whether several proxies use the same ID: their streams come from several hosts,
+// or an Envoy has more than one aggregated stream. A gRPC application has one for each target.
+func HasDuplicateID(build string, streams []*fsmpb.Stream) bool {
 	first, aggregated := "", 0
 	for _, s := range streams {
 		host, _, err := net.SplitHostPort(s.GetPeer())
 		if err != nil {
 			host = s.GetPeer()
 		}
-		if s.GetAggregated() {
+		if s.GetAggregated() && !proxyless.IsGRPC(build) {
 			aggregated++
 		}
 		if first != "" && host != first || aggregated > 1 {

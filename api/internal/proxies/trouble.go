@@ -12,6 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
+	"github.com/org/envoy-control-plane/internal/envoy/proxyless"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 
@@ -96,8 +97,12 @@ func troubleOf(
 			"it has not acknowledged its %s update for %s", fsm.ShortType(overdue.GetTypeUrl()), owed)
 	}
 	rollout, _ := st.Rollout(row.GetTenant(), row.GetFleet(), 0)
+	// The streams of a node that is gone are not those of another proxy.
+	sharesID := p.DuplicateID && len(told.streams) >= len(row.GetStreams())
 	switch {
-	case p.DuplicateID && len(told.streams) >= len(row.GetStreams()): // those of a node that is gone are no other Envoy's
+	case sharesID && proxyless.IsGRPC(row.GetBuild()):
+		return problem("give each host a bootstrap with its own node ID", "gRPC applications on several hosts use this id")
+	case sharesID:
 		return problem("give each Envoy its own node ID, unless this is a hot restart", "several Envoys use this id")
 	case strings.HasSuffix(p.WaitingFor, fsm.DoesNotExist):
 		return problem("create the missing resource, or fix the reference to it", "it waits for %s", p.WaitingFor)
