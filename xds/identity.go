@@ -188,9 +188,6 @@ func nodeInfoOf(node *corev3.Node) *nodeInfo {
 	return h
 }
 
-// isGRPC reports whether the proxy is one of gRPC's libraries, such as "gRPC Go" or "gRPC Java".
-func (h *nodeInfo) isGRPC() bool { return strings.HasPrefix(h.build, "gRPC") }
-
 // buildOf returns the proxy's program and version, for example "envoy/1.40.0".
 func buildOf(node *corev3.Node) string {
 	name := cutText(node.GetUserAgentName())

@@ -83,6 +83,10 @@ func (sc *serverCredentials) ServerHandshake(raw net.Conn) (net.Conn, credential
 		sc.server.countRefusal("plain", raw.RemoteAddr().String(), err)
 		return nil, nil, err
 	}
+	conn, err = sc.server.screenWhileDraining(conn, raw)
+	if err != nil {
+		return nil, nil, err
+	}
 	return sc.TransportCredentials.ServerHandshake(conn)
 }
 
@@ -116,6 +120,10 @@ func (sc *serverCredentials) handshakeTLS(raw, socket net.Conn) (net.Conn, crede
 	info, _ := auth.(credentials.TLSInfo)
 	if len(info.State.PeerCertificates) == 0 {
 		return nil, nil, errors.Join(errors.New("the server's TLS configuration does not request client certificates"), conn.Close())
+	}
+	conn, err = sc.server.screenWhileDraining(conn, socket)
+	if err != nil {
+		return nil, nil, err
 	}
 	c := sc.server.newProvenConn(conn, info.State.PeerCertificates[0])
 	return c, c, nil

@@ -19,6 +19,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/resolver"
+
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/local"
@@ -29,6 +31,7 @@ import (
 var bin string
 
 func TestMain(m *testing.M) {
+	resolver.Register(addressList{}) // not safe once tests run
 	os.Exit(local.RunTests(m, func(ctx context.Context, _ string) (err error) {
 		bin, err = local.Binaries(ctx)
 		return err
