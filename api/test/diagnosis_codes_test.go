@@ -187,6 +187,10 @@ var problemCases = map[diagnosis.Code]problemCase{
 	diagnosis.StateNearBound: {"warning", "proxies list", func(x *installation) {
 		x.exhaustProxyQuota()
 	}},
+	diagnosis.GRPCTargetFailing: {"critical", "resources get --fleet edge --type listener greeter", func(x *installation) {
+		x.change(listenerWithoutHosts)
+		x.connectGRPC("app", "10.0.0.1:1", 1)
+	}},
 	diagnosis.ProtectionRemoved: {"warning", "rollout list --fleet edge", func(x *installation) {
 		x.removeProtection()
 	}},

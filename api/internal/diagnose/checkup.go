@@ -72,6 +72,8 @@ type tenantCheckup struct {
 	view *rest.Call
 	// These have the problems that explain failing sites: by the name of a secret, and by fleet.
 	certificates, rejections map[string]*diagnosis.Problem
+	// grpcFleets is filled by checkProxies.
+	grpcFleets map[string]*grpcFleet
 }
 
 func (s *Service) getStatus(c *rest.Call, st *fsm.State) (any, error) {
@@ -139,12 +141,14 @@ func (k *checkup) run(ctx context.Context, timeout time.Duration) {
 	k.gatherAgents(ctx)
 	wg.Wait()
 	k.noteUncheckedStreams()
+	k.service.grpcTargets.dropDeletedTenants(k.st)
 	tenants := k.tenants(ctx)
 	if !k.onlyUpgrade {
 		for _, t := range tenants {
 			t.checkCertificates()
 			t.checkSources()
 			t.checkProxies(ctx)
+			t.checkGRPCTargets(ctx)
 			t.checkRefusals()
 			t.checkRollouts()
 			t.addSites(ctx, k.service.deps.SiteHealth.Problems(ctx, k.st, t.tenant, t.view.HasRole))
@@ -169,6 +173,7 @@ func (k *checkup) tenants(ctx context.Context) (out []*tenantCheckup) {
 				Ctx: ctx, Principal: k.who, Route: &rest.Route{Role: rest.Viewer}, Params: map[string]string{"tenant": t.GetName()},
 			},
 			certificates: map[string]*diagnosis.Problem{}, rejections: map[string]*diagnosis.Problem{},
+			grpcFleets: map[string]*grpcFleet{},
 		})
 	}
 	return out

@@ -77,6 +77,7 @@ func (t *tenantCheckup) groupProxies() (groups []proxyGroup) {
 			continue
 		}
 		t.checked.Proxies++
+		t.noteGRPCClient(row)
 		if fleets[fleet] == nil {
 			fleets[fleet] = map[diagnosis.Code][]*fsmpb.Proxy{}
 		}

@@ -37,6 +37,8 @@ type Service struct {
 	node     *rest.Node
 	deps     Deps
 	problems *diagnosis.Reporter
+
+	grpcTargets grpcTargetCache
 }
 
 // New returns a Service.

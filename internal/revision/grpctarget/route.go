@@ -1,0 +1,179 @@
+package grpctarget
+
+import (
+	"fmt"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
+	"github.com/org/envoy-control-plane/internal/envoy/proxyless"
+)
+
+// walker follows the references of a revision. It decodes each resource at most once.
+type walker struct {
+	revision *fsm.Revision
+	library  proxyless.Library
+	tables   map[string]*table
+	clusters map[string]*paths
+}
+
+func newWalker(revision *fsm.Revision, library proxyless.Library) *walker {
+	return &walker{revision: revision, library: library, tables: map[string]*table{}, clusters: map[string]*paths{}}
+}
+
+// add adds the paths of an alternative.
+func (p *paths) add(other *paths) {
+	p.open = p.open || other.open
+	p.services = append(p.services, other.services...)
+	if p.fault == nil {
+		p.fault = other.fault
+	}
+}
+
+// compact removes repeated services, whose number would otherwise multiply with each level of aggregates.
+func (p *paths) compact() *paths {
+	slices.Sort(p.services)
+	p.services = slices.Compact(p.services)
+	return p
+}
+
+// table is a route configuration. typeURL and name identify the resource that contains it.
+type table struct {
+	typeURL, name string
+	hosts         names.Domains[*routev3.VirtualHost]
+	walked        map[*routev3.VirtualHost]*paths
+}
+
+func (w *walker) newTable(typeURL, name string, config *routev3.RouteConfiguration) *table {
+	t := &table{typeURL: typeURL, name: name, walked: map[*routev3.VirtualHost]*paths{}}
+	addDomains := func(without string) {
+		for _, host := range config.GetVirtualHosts() {
+			for _, domain := range host.GetDomains() {
+				t.hosts.Add(strings.Trim(strings.ToLower(domain), without), host)
+			}
+		}
+	}
+	addDomains("")
+	if w.library != proxyless.CCore {
+		addDomains("*") // In grpc-go, a wildcard also matches the empty string.
+	}
+	return t
+}
+
+func (w *walker) listener(listener *fsmpb.Resource) *paths {
+	name := listener.GetName()
+	body := encoded.Last(listener.GetBody(), encoded.ListenerAPI, encoded.APIConfig, encoded.AnyValue)
+	manager := &hcmv3.HttpConnectionManager{}
+	if proto.Unmarshal(body, manager) != nil {
+		return &paths{open: true}
+	}
+	if inline := manager.GetRouteConfig(); inline != nil {
+		return w.host(w.newTable(fsm.TypeListener, name, inline), authorityOf(name))
+	}
+	if manager.GetRds() == nil { // This includes all listeners that are not API listeners.
+		return &paths{open: true}
+	}
+	routes := manager.GetRds().GetRouteConfigName()
+	if w.tables[routes] == nil {
+		resource, exists := w.revision.Resource(fsm.TypeRoute, routes)
+		if !exists {
+			return refersToMissing(fsm.TypeListener, name, fsm.TypeRoute, routes)
+		}
+		config := &routev3.RouteConfiguration{}
+		if proto.Unmarshal(resource.GetBody(), config) != nil {
+			return &paths{open: true}
+		}
+		w.tables[routes] = w.newTable(fsm.TypeRoute, routes, config)
+	}
+	return w.host(w.tables[routes], authorityOf(name))
+}
+
+func refersToMissing(typeURL, name, missingType, missing string) *paths {
+	predicate := fmt.Sprintf("refers to %s %q, which does not exist", fsm.ShortType(missingType), missing)
+	return &paths{fault: faultOf(typeURL, name, predicate), missing: true}
+}
+
+// authorityOf returns the name with which the clients of a listener select a virtual host. It is the
+// last segment of a name that a bootstrap's template has formed, such as an xdstp URL (gRFC A47).
+func authorityOf(listener string) string {
+	if parsed, err := url.Parse(listener); err == nil && parsed.Scheme == "xdstp" {
+		listener = parsed.Path
+	}
+	return path.Base(listener)
+}
+
+// host returns the paths through the virtual host for an authority.
+func (w *walker) host(t *table, authority string) *paths {
+	host, found := t.hosts.Find(strings.ToLower(authority))
+	if !found {
+		return &paths{fault: faultOf(t.typeURL, t.name, fmt.Sprintf("has no virtual host for %q", authority))}
+	}
+	if known := t.walked[host]; known != nil {
+		return known
+	}
+	all := &paths{}
+	for _, route := range host.GetRoutes() {
+		if isIgnored(route) || matchesNoCall(route.GetMatch()) {
+			continue
+		}
+		all.add(w.route(t, route))
+		if matchesEveryCall(route.GetMatch()) {
+			break
+		}
+	}
+	if all.fault == nil && len(all.services) == 0 {
+		predicate := fmt.Sprintf("has no route in virtual host %q that gRPC supports and a call can match", host.GetName())
+		all.fault = faultOf(t.typeURL, t.name, predicate)
+	}
+	t.walked[host] = all.compact()
+	return all
+}
+
+// isIgnored reports whether gRPC skips a route, so that later routes get its calls.
+func isIgnored(route *routev3.Route) bool {
+	return len(route.GetMatch().GetQueryParameters()) > 0 || route.GetRoute().GetClusterHeader() != ""
+}
+
+// matchesNoCall relies on the form of a call's path, which is /SERVICE/METHOD.
+func matchesNoCall(match *routev3.RouteMatch) bool {
+	if fraction := match.GetRuntimeFraction(); fraction != nil && fraction.GetDefaultValue().GetNumerator() == 0 {
+		return true
+	}
+	start := match.GetPrefix() + match.GetPath()
+	return start != "" && !strings.HasPrefix(start, "/")
+}
+
+func matchesEveryCall(match *routev3.RouteMatch) bool {
+	_, isPrefix := match.GetPathSpecifier().(*routev3.RouteMatch_Prefix)
+	everyPath := isPrefix && (match.GetPrefix() == "" || match.GetPrefix() == "/")
+	return everyPath && len(match.GetHeaders()) == 0 && match.GetRuntimeFraction() == nil
+}
+
+func (w *walker) route(t *table, route *routev3.Route) *paths {
+	action := route.GetRoute()
+	if action == nil {
+		return &paths{fault: faultOf(t.typeURL, t.name, `has a route whose action is not "route", the only one that gRPC clients support`)}
+	}
+	if action.GetCluster() != "" {
+		return w.cluster(t.typeURL, t.name, action.GetCluster())
+	}
+	all := &paths{}
+	weighted := false
+	for _, item := range action.GetWeightedClusters().GetClusters() {
+		if item.GetWeight().GetValue() > 0 {
+			weighted = true
+			all.add(w.cluster(t.typeURL, t.name, item.GetName()))
+		}
+	}
+	all.open = all.open || !weighted // For example, a plugin selects the cluster.
+	return all
+}
