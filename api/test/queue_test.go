@@ -52,3 +52,18 @@ func TestStarvedFleetNamesItsRemedy(t *testing.T) {
 		r.get(problemsPath).lists()
 	})
 }
+
+func TestStarvationAfterALossDoesNotSuggestAQueue(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withoutNetwork, withEnvoy, new(diagnosed).install).withFleet()
+		r.starve()
+		rollout, _ := r.ledger.st.Rollout("default", "edge", 0)
+		canary, _ := r.ledger.st.Proxy("default", rollout.Trial.Canaries[0])
+		report(t, r.ledger, 3, &fsmpb.ProxyReport{
+			Tenant: "default", Id: canary.Id, Stream: canary.Streams[0].Number,
+			Report: &fsmpb.ProxyReport_Disconnected_{Disconnected: &fsmpb.ProxyReport_Disconnected{Last: true}},
+		})
+		contains(t, string(r.get(problemsPath).raw), "pause the writers, or promote the rollout")
+	})
+}

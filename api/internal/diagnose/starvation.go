@@ -20,7 +20,12 @@ func (t *tenantCheckup) checkStarvation(f *fsmpb.Fleet) {
 	}
 	remedy := "write less often, or promote the rollout"
 	next := t.ecpctl("rollout", "promote", "--full", "--fleet", f.GetName())
-	if queueWouldHelp(f, r.GetStrategy()) {
+	// No revision queues behind a step that has lost a proxy, whatever the fleet's settings are.
+	hasLostProxy := len(r.GetTrial().GetAbsent()) > 0 || r.GetTrial().GetReplaced() != ""
+	switch {
+	case hasLostProxy:
+		remedy = "a proxy has disconnected during this step, so no change waits; pause the writers, or promote the rollout"
+	case queueWouldHelp(f, r.GetStrategy()):
 		remedy = `if each change is safe without the others, set "changes: independent"`
 		next = t.ecpctl("create", "fleet", f.GetName(), "--changes", wire.ChangesIndependent)
 	}
