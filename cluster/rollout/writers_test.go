@@ -239,13 +239,16 @@ func (s restartScenario) check(w *world, x writer) (violations []string) {
 		crashes[e.id]++
 		w.restartAfter(w.between(downtime*4/5, downtime*6/5))(e)
 	}
-	lostLogin := false
+	lostLogin, maxCrashes := false, s.crashes
 	w.observe = func(before *fsm.State, _ *fsmpb.Command) {
 		was, _ := before.Fleet("default", "edge")
 		newest, _ := w.state.Revision("default", "edge", 0)
 		if was.Revision != newest.Info.Revision && newest.Info.Undo != nil {
 			previous, _ := before.Revision("default", "edge", 0)
 			lostLogin = lostLogin || addsLogin(newest, previous)
+			if _, builds := w.poisonOf(0); builds != "" {
+				maxCrashes = s.crashes + 1 // the canary's rollout was innocent, so a second rollback must follow
+			}
 			if s.harmless {
 				violate("a harmless change was undone: %s", newest.Info.Message)
 			}
@@ -279,8 +282,8 @@ func (s restartScenario) check(w *world, x writer) (violations []string) {
 		violate("the newest revision still crashes proxies")
 	}
 	for id, n := range crashes {
-		if n > s.crashes {
-			violate("proxy %s has crashed %d times, want at most %d", id, n, s.crashes)
+		if n > maxCrashes {
+			violate("proxy %s has crashed %d times, want at most %d", id, n, maxCrashes)
 		}
 	}
 	if lostLogin && !s.mayLoseLogin {

@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/internal/envoy/proxyless"
 )
 
 // ProxiesCommand returns the command "ecpctl proxies".
@@ -121,7 +122,10 @@ func proxyDetail(t *cli.Table, p *wire.Proxy) {
 	if !p.CertificateExpiry.IsZero() {
 		t.Row("Certificate:", "expires "+cli.FormatTime(p.CertificateExpiry))
 	}
-	if p.DuplicateID {
+	switch {
+	case p.DuplicateID && proxyless.IsGRPC(p.Build):
+		t.Row("Warning:", "gRPC applications on several hosts use this id; give each host its own")
+	case p.DuplicateID:
 		t.Row("Warning:", "several Envoys use this id; give each its own, unless this is a hot restart")
 	}
 	t.Line("")
