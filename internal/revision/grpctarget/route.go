@@ -77,7 +77,7 @@ func (w *walker) listener(listener *fsmpb.Resource) *paths {
 		return &paths{open: true}
 	}
 	if inline := manager.GetRouteConfig(); inline != nil {
-		return w.host(w.newTable(fsm.TypeListener, name, inline), authorityOf(name))
+		return w.target(w.newTable(fsm.TypeListener, name, inline), name)
 	}
 	if manager.GetRds() == nil { // This includes all listeners that are not API listeners.
 		return &paths{open: true}
@@ -94,7 +94,7 @@ func (w *walker) listener(listener *fsmpb.Resource) *paths {
 		}
 		w.tables[routes] = w.newTable(fsm.TypeRoute, routes, config)
 	}
-	return w.host(w.tables[routes], authorityOf(name))
+	return w.target(w.tables[routes], name)
 }
 
 func refersToMissing(typeURL, name, missingType, missing string) *paths {
@@ -102,13 +102,26 @@ func refersToMissing(typeURL, name, missingType, missing string) *paths {
 	return &paths{fault: faultOf(typeURL, name, predicate), missing: true}
 }
 
-// authorityOf returns the name with which the clients of a listener select a virtual host. It is the
-// last segment of a name that a bootstrap's template has formed, such as an xdstp URL (gRFC A47).
-func authorityOf(listener string) string {
-	if parsed, err := url.Parse(listener); err == nil && parsed.Scheme == "xdstp" {
-		listener = parsed.Path
+// target returns the paths through a table for the clients of a listener.
+func (w *walker) target(t *table, listener string) *paths {
+	whole, last := authoritiesOf(listener)
+	if whole == last {
+		return w.host(t, whole)
 	}
-	return path.Base(listener)
+	all := &paths{}
+	all.add(w.host(t, whole))
+	all.add(w.host(t, last))
+	return all.compact()
+}
+
+// authoritiesOf returns the names with which the clients of a listener may select a virtual host. They
+// differ if the listener's name has several segments: gRPC escapes the slashes of a target, but the
+// leading segments may also come from the bootstrap's template (gRFC A47).
+func authoritiesOf(listener string) (whole, last string) {
+	if parsed, err := url.Parse(listener); err == nil && parsed.Scheme == "xdstp" {
+		_, listener, _ = strings.Cut(strings.TrimPrefix(parsed.Path, "/"), "/") // The first segment is the type.
+	}
+	return strings.ReplaceAll(listener, "/", "%2F"), path.Base(listener)
 }
 
 // host returns the paths through the virtual host for an authority.
