@@ -65,3 +65,16 @@ func TestListenerNameWithASlash(t *testing.T) {
 		expectReason(t, proxyless.Go, name, apiListener(virtualHost("shop", forward)), `no virtual host for "shop%2Fgreeter"`)
 	}
 }
+
+func TestInvalidDomainInAnotherVirtualHost(t *testing.T) {
+	t.Parallel()
+	with := func(domain string) string {
+		return apiListener(virtualHost("greeter", forward), virtualHost(domain, forward))
+	}
+	expectReason(t, proxyless.Go, "greeter", with("api.*.example.com"), `the domain "api.*.example.com"`)
+	expectReason(t, proxyless.Go, "greeter", with(""), `the domain ""`)
+	for _, valid := range []string{"*", "*.example.com", "api.*", "*.example.*"} {
+		expectReason(t, proxyless.Go, "greeter", with(valid), "")
+	}
+	expectReason(t, proxyless.AnyLibrary, "greeter", with("api.*.example.com"), "")
+}

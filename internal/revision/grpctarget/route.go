@@ -51,6 +51,8 @@ type table struct {
 	typeURL, name string
 	hosts         names.Domains[*routev3.VirtualHost]
 	walked        map[*routev3.VirtualHost]*paths
+	// fault is set if the library accepts the table, but uses none of its virtual hosts.
+	fault *Fault
 }
 
 func (w *walker) newTable(typeURL, name string, config *routev3.RouteConfiguration) *table {
@@ -66,7 +68,24 @@ func (w *walker) newTable(typeURL, name string, config *routev3.RouteConfigurati
 	if w.library != proxyless.CCore {
 		addDomains("*") // In grpc-go, a wildcard also matches the empty string.
 	}
+	// Other libraries may reject such a domain or skip it.
+	if domain, found := invalidDomain(config); found && w.library == proxyless.Go {
+		t.fault = faultOf(typeURL, name, fmt.Sprintf("has the domain %q, which makes grpc-go ignore all virtual hosts", domain))
+	}
 	return t
+}
+
+// invalidDomain finds a domain that is empty, or has a wildcard only in its middle.
+func invalidDomain(config *routev3.RouteConfiguration) (domain string, found bool) {
+	for _, host := range config.GetVirtualHosts() {
+		for _, domain := range host.GetDomains() {
+			isWildcard := strings.HasPrefix(domain, "*") || strings.HasSuffix(domain, "*")
+			if domain == "" || strings.Contains(domain, "*") && !isWildcard {
+				return domain, true
+			}
+		}
+	}
+	return "", false
 }
 
 func (w *walker) listener(listener *fsmpb.Resource) *paths {
@@ -104,6 +123,9 @@ func refersToMissing(typeURL, name, missingType, missing string) *paths {
 
 // target returns the paths through a table for the clients of a listener.
 func (w *walker) target(t *table, listener string) *paths {
+	if t.fault != nil {
+		return &paths{fault: t.fault}
+	}
 	whole, last := authoritiesOf(listener)
 	if whole == last {
 		return w.host(t, whole)
