@@ -1,9 +1,10 @@
-// Package grpctarget finds the API listeners through which a gRPC client cannot make any call.
+// Package grpctarget finds the listeners with which all calls of a gRPC application fail.
 //
-// It has one rule: a target works if a route that a call can match leads to an endpoint that gRPC uses.
-// The steps follow gRPC's designs for xDS (gRFC A27, A28, A31, A32, A37 and A74). If the result depends
-// on the call, or on a library that is not known, the target counts as working. Resources that gRPC rejects
-// are not judged, because the client reports them itself.
+// A client's target works if a route that a call can match leads to an endpoint that gRPC uses. A server
+// works if such a route passes the call to the application. The steps follow gRPC's designs for xDS
+// (gRFC A27, A28, A31, A32, A36, A37 and A74). If the result depends on the call, or on a library that is
+// not known, the target counts as working. Resources that gRPC rejects are not judged, because the client
+// reports them itself.
 package grpctarget
 
 import (
@@ -33,7 +34,7 @@ type Failure struct {
 	Fault
 }
 
-// Targets has what a revision determines about its API listeners. Endpoints change without a revision,
+// Targets has what a revision determines about its gRPC listeners. Endpoints change without a revision,
 // so they are judged separately. It is not safe for concurrent use.
 type Targets struct {
 	revision *fsm.Revision
@@ -65,7 +66,7 @@ type serviceVerdict struct {
 	fault     *Fault
 }
 
-// Of decodes a revision's API listeners, and the resources that they lead to, for the clients of a library.
+// Of decodes a revision's gRPC listeners, and the resources that they lead to, for the clients of a library.
 func Of(revision *fsm.Revision, library proxyless.Library) *Targets {
 	t := &Targets{revision: revision, library: library, services: map[string]serviceVerdict{}}
 	w := newWalker(revision, library)

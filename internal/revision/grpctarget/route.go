@@ -49,6 +49,7 @@ func (p *paths) compact() *paths {
 // table is a route configuration. typeURL and name identify the resource that contains it.
 type table struct {
 	typeURL, name string
+	config        *routev3.RouteConfiguration
 	hosts         names.Domains[*routev3.VirtualHost]
 	walked        map[*routev3.VirtualHost]*paths
 	// fault is set if the library accepts the table, but uses none of its virtual hosts.
@@ -56,7 +57,7 @@ type table struct {
 }
 
 func (w *walker) newTable(typeURL, name string, config *routev3.RouteConfiguration) *table {
-	t := &table{typeURL: typeURL, name: name, walked: map[*routev3.VirtualHost]*paths{}}
+	t := &table{typeURL: typeURL, name: name, config: config, walked: map[*routev3.VirtualHost]*paths{}}
 	addDomains := func(without string) {
 		for _, host := range config.GetVirtualHosts() {
 			for _, domain := range host.GetDomains() {
@@ -90,22 +91,31 @@ func invalidDomain(config *routev3.RouteConfiguration) (domain string, found boo
 
 func (w *walker) listener(listener *fsmpb.Resource) *paths {
 	name := listener.GetName()
-	body := encoded.Last(listener.GetBody(), encoded.ListenerAPI, encoded.APIConfig, encoded.AnyValue)
+	manager := encoded.Last(listener.GetBody(), encoded.ListenerAPI, encoded.APIConfig, encoded.AnyValue)
+	if manager == nil && strings.HasPrefix(name, serverPrefix) {
+		return w.server(listener)
+	}
+	return w.manager(name, manager, func(t *table) *paths { return w.target(t, name) })
+}
+
+// manager returns the paths through an encoded HttpConnectionManager of a listener. through returns
+// those of its route configuration.
+func (w *walker) manager(listener string, body []byte, through func(*table) *paths) *paths {
 	manager := &hcmv3.HttpConnectionManager{}
 	if proto.Unmarshal(body, manager) != nil {
 		return &paths{open: true}
 	}
 	if inline := manager.GetRouteConfig(); inline != nil {
-		return w.target(w.newTable(fsm.TypeListener, name, inline), name)
+		return through(w.newTable(fsm.TypeListener, listener, inline))
 	}
-	if manager.GetRds() == nil { // This includes all listeners that are not API listeners.
+	if manager.GetRds() == nil { // This includes the empty body of a listener for Envoy.
 		return &paths{open: true}
 	}
 	routes := manager.GetRds().GetRouteConfigName()
 	if w.tables[routes] == nil {
 		resource, exists := w.revision.Resource(fsm.TypeRoute, routes)
 		if !exists {
-			return refersToMissing(fsm.TypeListener, name, fsm.TypeRoute, routes)
+			return refersToMissing(fsm.TypeListener, listener, fsm.TypeRoute, routes)
 		}
 		config := &routev3.RouteConfiguration{}
 		if proto.Unmarshal(resource.GetBody(), config) != nil {
@@ -113,7 +123,7 @@ func (w *walker) listener(listener *fsmpb.Resource) *paths {
 		}
 		w.tables[routes] = w.newTable(fsm.TypeRoute, routes, config)
 	}
-	return w.target(w.tables[routes], name)
+	return through(w.tables[routes])
 }
 
 func refersToMissing(typeURL, name, missingType, missing string) *paths {
@@ -156,14 +166,8 @@ func (w *walker) host(t *table, authority string) *paths {
 		return known
 	}
 	all := &paths{}
-	for _, route := range host.GetRoutes() {
-		if isIgnored(route) || matchesNoCall(route.GetMatch()) {
-			continue
-		}
+	for _, route := range reachableRoutes(host) {
 		all.add(w.route(t, route))
-		if matchesEveryCall(route.GetMatch()) {
-			break
-		}
 	}
 	if all.fault == nil && len(all.services) == 0 {
 		predicate := fmt.Sprintf("has no route in virtual host %q that gRPC supports and a call can match", host.GetName())
@@ -171,6 +175,20 @@ func (w *walker) host(t *table, authority string) *paths {
 	}
 	t.walked[host] = all.compact()
 	return all
+}
+
+// reachableRoutes returns the routes that gRPC uses and a call can match.
+func reachableRoutes(host *routev3.VirtualHost) (routes []*routev3.Route) {
+	for _, route := range host.GetRoutes() {
+		if isIgnored(route) || matchesNoCall(route.GetMatch()) {
+			continue
+		}
+		routes = append(routes, route)
+		if matchesEveryCall(route.GetMatch()) {
+			break
+		}
+	}
+	return routes
 }
 
 // isIgnored reports whether gRPC skips a route, so that later routes get its calls.
