@@ -18,7 +18,8 @@ type Proxy struct {
 	Tenant  string   `json:"tenant"`
 	Fleet   string   `json:"fleet"`
 	Streams []Stream `json:"streams"`
-	// DuplicateID: several Envoys use this id at once; also during a hot restart.
+	// DuplicateID means that several Envoys, or gRPC applications on several hosts, use this ID at once.
+	// A hot restart also sets it.
 	DuplicateID bool   `json:"duplicate_id"`
 	Status      string `json:"status"`
 	// Sync compares the proxy with the revision that it should have. While no node reports its
