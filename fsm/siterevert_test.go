@@ -207,6 +207,22 @@ func TestOutdatedRevertMakesWritersYield(t *testing.T) {
 	}
 }
 
+// Otherwise every change would wait until the wrong date, and no later repair could ask for a wait.
+func TestRewindLimitsTheYield(t *testing.T) {
+	t.Parallel()
+	m := rollingAt(t, fsm.LevelSpans, 3)
+	m.complete("typo")
+	m.now += year
+	verdict := m.reverting(2, 2)
+	m.ok(change("edge", resource(fsm.TypeListener, "l", "another typo")))
+	m.ok(verdict)
+	m.now -= year
+	m.ok(rewindTime())
+	if left := time.Duration(m.fleet().Proof.YieldUntil - m.now); left != 3*time.Second {
+		t.Errorf("writers yield for %v after the rewind, want 3s", left)
+	}
+}
+
 // Otherwise a site that cannot be reverted would keep a busy fleet from becoming stable.
 func TestWritesDoNotOutdateAFinding(t *testing.T) {
 	t.Parallel()
