@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"errors"
 	"time"
 
 	"github.com/org/envoy-control-plane/internal/wait"
@@ -13,23 +14,34 @@ const (
 	yieldPoll = 10 * time.Millisecond
 )
 
+// errMustYield makes a write give up the fleet's turn, in order to wait for a repair.
+var errMustYield = errors.New("the change must wait for the repair of a site")
+
 // yieldToRepair delays a change while the leader plans the repair of a broken site again, because another
-// change has outdated it. Rollbacks, endpoints and secrets never wait.
-func (p *pipeline) yieldToRepair() {
-	if p.Change == nil || p.hasYielded || !p.isRepairDue() {
-		return
+// change has outdated it. The caller must not have the fleet's turn, or the waits would add up.
+func (p *pipeline) yieldToRepair() error {
+	if !p.mustYield() {
+		return nil
 	}
 	p.hasYielded = true
 	p.c.EndTurn()
 	deadline := time.Now().Add(maxYield)
 	for p.isRepairDue() && time.Now().Before(deadline) {
 		if !wait.Sleep(p.c.Ctx, yieldPoll) {
-			return
+			return p.c.Ctx.Err()
 		}
 	}
+	return nil
+}
+
+// mustYield is false for rollbacks, endpoints and secrets, which never wait.
+func (p *pipeline) mustYield() bool {
+	return p.Change != nil && !p.hasYielded && p.isRepairDue()
 }
 
 func (p *pipeline) isRepairDue() bool {
-	f, _ := p.s.node.State().Fleet(p.Change.Command.Tenant, p.Change.Command.Fleet)
-	return time.Now().UnixNano() < f.GetProof().GetYieldUntil()
+	st := p.s.node.State()
+	f, _ := st.Fleet(p.Change.Command.Tenant, p.Change.Command.Fleet)
+	now := max(time.Now().UnixNano(), st.Stamp()) // this node's clock may be behind the log's
+	return now < f.GetProof().GetYieldUntil()
 }
