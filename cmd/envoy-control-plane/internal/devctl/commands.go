@@ -2,18 +2,25 @@ package devctl
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
-// commandTimeout limits each subcommand. It allows for a slow machine.
-const commandTimeout = 2 * time.Minute
+const (
+	// commandTimeout limits each subcommand. It allows for a slow machine.
+	commandTimeout = 2 * time.Minute
+	// watchInterval is the time between two checks that dev still runs.
+	watchInterval = 500 * time.Millisecond
+)
 
 // session is one run of a subcommand.
 type session struct {
@@ -84,9 +91,30 @@ func command(run func(*session, context.Context) error, cmd *cobra.Command) *cob
 		}
 		defer api.Close()
 		s := &session{dir: *dir, args: args, layout: layout, api: api, stdout: cmd.OutOrStdout(), stderr: cmd.ErrOrStderr()}
-		return run(s, ctx)
+		return s.runWhileDevRuns(ctx, run)
 	}
 	return cmd
+}
+
+// runWhileDevRuns calls run, and interrupts it if dev stops. It would otherwise wait for the nodes until its timeout.
+func (s *session) runWhileDevRuns(ctx context.Context, run func(*session, context.Context) error) error {
+	stopped := fmt.Errorf("the development cluster in %s has stopped before the command finished", s.dir)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watching.Go(func() {
+		for wait.Sleep(ctx, watchInterval) {
+			if _, err := control(ctx, s.dir, http.MethodGet, "/nodes"); err != nil {
+				cancel(stopped) // has no effect if ctx has already ended
+			}
+		}
+	})
+	err := run(s, ctx)
+	if err != nil && errors.Is(context.Cause(ctx), stopped) {
+		return stopped
+	}
+	return err
 }
 
 func (s *session) say(format string, args ...any) { fmt.Fprintf(s.stdout, format+"\n", args...) }
