@@ -6,60 +6,167 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
-// Each restart of an Envoy used to count only against the newest revision, so the other job's next write
-// made the cluster forget it.
+// Each safeguard used to belong to the newest revision, so another job's next write disarmed it. In these
+// tests, that job keeps writing, and the leader dies before the safeguard has done its work.
+
 func TestCrashIsRolledBackBesideAWriter(t *testing.T) {
 	t.Parallel()
-	o := startOutage(t, 2, 0)
-	api, err := client.New(client.Options{Servers: o.urls})
-	if err != nil {
+	f := startSharedFleet(t, 2, longBake)
+	w := f.startWriter(500 * time.Millisecond)
+	crashing := f.deliver("expose", sharedSite, "--header", "X-Test: crashing")
+
+	first := f.proxies[0].envoy()
+	f.crashWith("crashing")
+	testkit.Until(t, "a proxy has restarted", func() bool { return f.proxies[0].envoy() != first })
+	f.killLeader()
+	f.awaitCrashRollback(crashing)
+	w.awaitWrites(1)
+	f.awaitRoutes("crashing", 0)
+	testkit.Until(t, "the site works", func() bool { return f.visit() == http.StatusOK })
+}
+
+func TestWrongPortIsRevertedBesideAWriter(t *testing.T) {
+	t.Parallel()
+	const reports = 2 * time.Second
+	f := startSharedFleet(t, 0, "")
+	// A node that dies loses its share of the evidence, in a quiet fleet too. No proxy uses that node.
+	for i := range 2 {
+		survivors := []string{f.nodes[1].XDS(), f.nodes[2].XDS()}
+		f.startEnvoy(bootstrap.Options{Proxy: fmt.Sprint("edge-", i), Fleet: "edge", XDS: survivors, MetricsInterval: reports})
+	}
+	f.proven("edge")
+	f.setStrategy(longBake)
+	f.makeLeader(0)
+	w := f.startWriter(100 * time.Millisecond)
+	f.keepVisiting(reports, 100*time.Millisecond)
+
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
+	defer cancel()
+	wrongPort := fmt.Sprint("127.0.0.1:", freePorts(t, 1)[0])
+	var out strings.Builder
+	job := f.command(ctx, "expose", sharedSite, wrongPort, "--no-tls", "--no-probe", "--wait=healthy")
+	job.Stdout, job.Stderr = &out, &out
+	if err := job.Start(); err != nil {
 		t.Fatal(err)
 	}
-	// On a busy machine, the restarts can take minutes. Neither a bake time nor a timeout may end first.
-	put(t, o.urls[0]+"/api/v1/tenants/default/fleets/edge",
-		`{"settings": {"strategy": {"steps": [{"proxies": 1, "per": "build"}, {"percent": 100}], "bake": "1h", "timeout": "10m"}}}`)
-	header := "name: edge\nresponse_headers_to_add: [{header: {key: x-crash, value: 'yes'}}]\nvirtual_hosts"
-	o.ecpctl(0, strings.Replace(o.good, "name: edge\nvirtual_hosts", header, 1), "apply", "-f", "-", "--fleet", "edge", "--wait=5m")
-
-	ctx, cancel := context.WithCancel(t.Context())
-	var crashing sync.WaitGroup
-	defer crashing.Wait()
-	defer cancel()
-	for _, p := range o.proxies {
-		crashing.Go(func() { crashAfter(ctx, p, "x-crash", 2*time.Second) })
+	testkit.Until(t, "the site is down", func() bool { return f.visit() == http.StatusServiceUnavailable })
+	f.nodes[0].Kill()
+	err := job.Wait()
+	if job.ProcessState.ExitCode() != 4 || !strings.Contains(out.String(), "refused the connection") {
+		t.Fatalf("want exit code 4 and the cause, got %v:\n%s", err, &out)
 	}
-	const other = "'@type': type.googleapis.com/envoy.config.cluster.v3.Cluster\nname: other\ntype: STATIC\nconnect_timeout: %ds\n"
-	writes := 0
-	testkit.Eventually(t, "the crashing change is rolled back", func() error {
-		writes++
-		o.ecpctl(0, fmt.Sprintf(other, writes), "apply", "-f", "-", "--fleet", "edge")
-		status, err := api.FleetStatus(t.Context(), "edge", client.StatusQuery{Revision: 2})
-		if err != nil || status.Outcome != wire.OutcomeUndone {
-			return fmt.Errorf("%+v, %w", status, err)
+	testkit.Until(t, "the site works again", func() bool { return f.visit() == http.StatusOK })
+	w.awaitWrites(1)
+	f.wantNoneUndone(w.revisions())
+}
+
+func TestLoginSurvivesACrashBesideAWriter(t *testing.T) {
+	t.Parallel()
+	f := startSharedFleet(t, 2, longBake)
+	f.startWriter(500 * time.Millisecond)
+	login := f.deliver("expose", sharedSite, "--basic-auth-user", "ann", "--header", "X-Test: with-login")
+	f.awaitClosed()
+	stopVisiting := f.wantClosed()
+	defer stopVisiting()
+
+	crashing := f.deliver("expose", "other.localhost", f.backend, "--no-tls", "--header", "X-Test: crashing")
+	f.killLeader()
+	stopCrashing := f.crashWith("crashing")
+	f.awaitCrashRollback(crashing)
+	f.awaitRoutes("crashing", 0)
+	stopCrashing()
+	f.awaitClosed()
+	stopVisiting()
+	f.wantNoneUndone([]uint64{login})
+	if status := f.problems(); strings.Contains(status, "ProtectionRemoved") {
+		t.Errorf("the login has stayed, but the status is:\n%s", status)
+	}
+
+	// If the restarts continue, the login may be their cause. Its removal must not be silent.
+	f.crashWith("with-login")
+	f.awaitCrashRollback(login)
+	testkit.Eventually(t, "the status warns of the open site", func() error {
+		status := f.problems()
+		if !strings.Contains(status, "ProtectionRemoved") || !strings.Contains(status, sharedSite+" / loses its password login") {
+			return errors.New(status)
 		}
-		if !slices.Contains([]string{wire.CauseRestarted, wire.CauseCrashed}, status.Undone.Cause) {
-			t.Errorf("the change was undone for another cause: %+v", status.Undone)
-		}
-		t.Logf("after %d writes: %s", writes, status.Undone.Reason)
 		return nil
 	})
-	testkit.Eventually(t, "all proxies have the earlier routes", func() error {
-		for _, p := range o.proxies {
-			if dump := p.admin("/config_dump"); dump == "" || strings.Contains(dump, "x-crash") {
-				return errors.New(p.id + " still has the change")
-			}
+	testkit.Until(t, "the site is open", func() bool { return f.visit() == http.StatusOK })
+}
+
+// awaitClosed waits until all proxies have the site's login.
+func (f *sharedFleet) awaitClosed() {
+	f.t.Helper()
+	f.awaitRoutes("with-login", len(f.proxies))
+	testkit.Until(f.t, "the site asks for a login", func() bool { return f.visit() == http.StatusUnauthorized })
+}
+
+// wantClosed fails the test if an anonymous request succeeds before stop is called.
+func (f *sharedFleet) wantClosed() (stop func()) {
+	return f.repeat(20*time.Millisecond, func(context.Context) {
+		if f.visit() == http.StatusOK {
+			f.t.Error("the site is open")
 		}
-		return routed(o.port, "/", "demo")
 	})
+}
+
+func TestKeptPauseHoldsBesideAWriter(t *testing.T) {
+	t.Parallel()
+	f := startSharedFleet(t, 3, "")
+	f.setStrategy(`{"steps": [{"proxies": 1, "bake": "1h"}, {"percent": 100}], "timeout": "10m"}`)
+	paused := f.write("expose", sharedSite, "--header", "X-Test: paused")
+	canary := f.awaitRoutes("paused", 1)
+	f.run("rollout", "pause", "--keep", "--fleet", "edge")
+
+	// With this strategy, and time for a rollout between two writes, only the pause holds the change back.
+	f.setStrategy(longBake)
+	w := f.startWriter(time.Second)
+	f.killLeader()
+	w.awaitWrites(4)
+	if holders := f.awaitRoutes("paused", 1); !slices.Equal(holders, canary) {
+		t.Errorf("the change has moved from %v to %v", canary, holders)
+	}
+	if status := f.status(paused); status.Outcome != wire.OutcomePending {
+		t.Errorf("the paused change is %s", status.Outcome)
+	}
+	if r, err := f.api.GetRollout(t.Context(), "edge"); err != nil || r.State != wire.RolloutPaused || r.KeptSince != paused {
+		t.Errorf("the newest rollout has not kept the pause: %+v, %v", r, err)
+	}
+
+	f.run("rollout", "resume", "--fleet", "edge")
+	f.awaitRoutes("paused", 3)
+}
+
+// Together, the proxies restart as often as one does in a crash loop.
+func TestRollingRestartUndoesNothingBesideAWriter(t *testing.T) {
+	t.Parallel()
+	f := startSharedFleet(t, 3, longBake)
+	w := f.startWriter(200 * time.Millisecond)
+	good := f.deliver("expose", sharedSite, "--header", "X-Test: harmless")
+	for _, p := range f.proxies {
+		old := p.envoy()
+		if err := old.Stop(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		testkit.Until(t, p.id+" has restarted", func() bool { return p.envoy() != old })
+		f.awaitRoutes("harmless", len(f.proxies))
+	}
+	w.awaitWrites(1)
+
+	// A rollout that has lost a canary needs a gap between the writes.
+	w.stop()
+	f.deliver("expose", sharedSite, "--header", "X-Test: later")
+	f.wantNoneUndone(append(w.revisions(), good))
 }
