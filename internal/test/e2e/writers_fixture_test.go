@@ -264,6 +264,21 @@ func (f *sharedFleet) startWriter(interval time.Duration) *unrelatedWriter {
 	return w
 }
 
+// keepChangingOtherSite starts a job that writes documents. Each write outdates the revert of another site,
+// because the sites share their generated resources.
+func (f *sharedFleet) keepChangingOtherSite(interval time.Duration) {
+	f.t.Helper()
+	f.write("expose", "other.localhost", f.backend, "--no-tls")
+	n := 0
+	f.repeat(interval, func(ctx context.Context) {
+		n++
+		change := f.command(ctx, "expose", "other.localhost", "--header", fmt.Sprint("X-Write: ", n), "--no-probe")
+		if out, err := change.CombinedOutput(); err != nil && ctx.Err() == nil {
+			f.t.Errorf("an unrelated change of a site: %v\n%s", err, out)
+		}
+	})
+}
+
 // revisions returns those that the writer has created so far.
 func (w *unrelatedWriter) revisions() []uint64 {
 	w.mu.Lock()

@@ -49,6 +49,7 @@ func TestWrongPortIsRevertedBesideAWriter(t *testing.T) {
 	f.setStrategy(longBake)
 	f.makeLeader(0)
 	w := f.startWriter(100 * time.Millisecond)
+	f.keepChangingOtherSite(100 * time.Millisecond)
 	f.keepVisiting(reports, 100*time.Millisecond)
 
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
