@@ -160,6 +160,7 @@ linters:
             - github.com/org/envoy-control-plane/cmd/internal/printable
             - github.com/org/envoy-control-plane/cmd/pki
             - github.com/org/envoy-control-plane/internal/envoy/names
+            - github.com/org/envoy-control-plane/internal/envoy/proxyless
             - github.com/org/envoy-control-plane/internal/gateway/credentials
             - github.com/org/envoy-control-plane/internal/gateway/kinds
             - github.com/org/envoy-control-plane/internal/gateway/oidcdiscovery
