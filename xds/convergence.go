@@ -61,6 +61,8 @@ type convergence struct {
 	expected, pending, synced, rejected, departed uint32
 	// suspected means that a stream has rejected a rollout which the revision may survive.
 	suspected bool
+	// checked is the fleet's newest revision when withdraw last looked at this one.
+	checked uint64
 }
 
 // begin follows a revision to this number of streams, unless too many are followed already.
@@ -76,7 +78,7 @@ func (cs *convergences) begin(info *fsmpb.Revision, streams int, now time.Time) 
 	number := cs.newest.Load() + 1
 	cs.open = append(cs.open, &convergence{
 		number: number, info: info, began: now, due: now.Add(firstSummary),
-		reached: map[uint32]uint32{}, expected: uint32(streams), pending: uint32(streams),
+		reached: map[uint32]uint32{}, expected: uint32(streams), pending: uint32(streams), checked: info.Revision,
 	})
 	cs.newest.Store(number)
 	cs.last = info.Revision
@@ -86,13 +88,17 @@ func (cs *convergences) begin(info *fsmpb.Revision, streams int, now time.Time) 
 // withdraw ends the convergences of revisions that the fleet has gone back from. Streams that have no
 // outcome yet never had them. If a revision was undone before it reached all proxies, its last summary
 // leaves those streams pending, because departed ones would let the report call it converged.
-func (cs *convergences) withdraw(failed, undelivered func(revision uint64) bool) {
+//
+// undelivered need only consider the revisions after checked, which it has not seen yet.
+func (cs *convergences) withdraw(newest uint64, failed func(revision uint64) bool, undelivered func(revision, checked uint64) bool) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	for _, c := range cs.open {
+		checked := c.checked
+		c.checked = newest
 		switch {
 		case c.pending == 0:
-		case undelivered(c.info.Revision):
+		case undelivered(c.info.Revision, checked):
 			c.pending = 0
 			if c.suspected {
 				c.rejected = max(c.rejected, 1)
@@ -229,11 +235,14 @@ func (h *hub) followRevisions(f *fleet, old *content.View, r *fsm.Revision, now 
 			h.countUnfollowed()
 		}
 	}
-	f.convergences.withdraw(func(revision uint64) bool {
-		x, _ := h.state.Rollout(f.key.tenant, f.key.fleet, revision)
+	tenant, name := f.key.tenant, f.key.fleet
+	row, _ := h.state.Fleet(tenant, name)
+	f.convergences.withdraw(row.GetRevision(), func(revision uint64) bool {
+		x, _ := h.state.Rollout(tenant, name, revision)
 		return x.GetState() == fsmpb.Rollout_DEGRADED
-	}, func(revision uint64) bool {
-		return outcomes.Of(h.state, f.key.tenant, f.key.fleet, revision).Withdrawn()
+	}, func(revision, checked uint64) bool {
+		// An outcome costs a lookup for each later revision, and a busy fleet has thousands.
+		return outcomes.MayHaveChanged(h.state, tenant, name, checked) && outcomes.Of(h.state, tenant, name, revision).Withdrawn()
 	})
 }
 

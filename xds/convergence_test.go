@@ -230,7 +230,7 @@ func TestRejectionCountsOnlyAgainstUndoneRevisions(t *testing.T) {
 	}
 	s.suspect(2)
 	isUndone := func(revision uint64) bool { return revision == 2 }
-	s.withdraw(isUndone, isUndone)
+	s.withdraw(3, isUndone, func(revision, _ uint64) bool { return isUndone(revision) })
 	s.record(&stream{}, 3, func(c *convergence) { c.addSynced("p", now) })
 	got := s.summaries(now, nil)
 	if survivor := got[0]; survivor.Synced != 1 || survivor.Rejected != 0 {
@@ -238,5 +238,20 @@ func TestRejectionCountsOnlyAgainstUndoneRevisions(t *testing.T) {
 	}
 	if undone := got[1]; undone.Synced != 0 || undone.Rejected != 1 {
 		t.Errorf("the undone revision has %v", undone)
+	}
+}
+
+func TestWithdrawalLooksAtEachLaterRevisionOnce(t *testing.T) {
+	var s convergences
+	s.begin(&fsmpb.Revision{Revision: 2}, 1, time.Now())
+	var got []uint64
+	for _, newest := range []uint64{5, 9, 10} {
+		s.withdraw(newest, func(uint64) bool { return false }, func(_, checked uint64) bool {
+			got = append(got, checked)
+			return false
+		})
+	}
+	if want := []uint64{2, 5, 9}; !slices.Equal(got, want) {
+		t.Errorf("the checks began after revisions %v, want %v", got, want)
 	}
 }

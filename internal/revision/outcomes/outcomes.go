@@ -73,6 +73,17 @@ func Of(st *fsm.State, tenant, fleet string, revision uint64) Outcome {
 	return o
 }
 
+// MayHaveChanged reports whether any change may have been undone or restored since a revision was the fleet's
+// newest. Its cost depends on the number of revisions since then.
+func MayHaveChanged(st *fsm.State, tenant, fleet string, since uint64) bool {
+	f, exists := st.Fleet(tenant, fleet)
+	if !exists {
+		return true
+	}
+	undos, complete := undosAfter(st, f, since)
+	return len(undos) > 0 || !complete
+}
+
 // MaySurviveRejection reports whether a revision is among the independent changes of a rollout in progress.
 // A rejection of that rollout may then undo only other changes.
 func MaySurviveRejection(st *fsm.State, tenant, fleet string, revision uint64) bool {
