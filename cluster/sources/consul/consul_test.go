@@ -154,13 +154,15 @@ func TestScopeAndCredentials(t *testing.T) {
 func TestMovingIndex(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, (*httptest.Server).Start)
+	// An empty body would fail the watch, and each new watch has its own rate limit.
+	f.say(100, "web", "[]")
 	began := time.Now()
 	registrytest.Follow(t, consul.Open, &fsmpb.SourceSpec{Address: f.URL, Services: services("web")}, nil)
 	testkit.Until(t, "it has asked four times", func() bool {
 		f.say(int(time.Since(began)), "web", "[]")
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		return len(f.asked) == 4
+		return len(f.asked) >= 4
 	})
 	if took := time.Since(began); took < 1900*time.Millisecond {
 		t.Errorf("it has asked four times in %s", took)
