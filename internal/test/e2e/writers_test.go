@@ -17,8 +17,8 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
-// Each safeguard used to belong to the newest revision, so another job's next write disarmed it. In these
-// tests, that job keeps writing, and the leader dies before the safeguard has done its work.
+// Another job's write must not disarm a safeguard. In these tests, that job keeps writing, and the
+// leader dies before the safeguard has done its work.
 
 func TestCrashIsRolledBackBesideAWriter(t *testing.T) {
 	t.Parallel()
