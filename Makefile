@@ -146,15 +146,29 @@ QUICK_PACKAGES = $(call without,$(THOROUGH_ONLY),$(call packages,))
 UNIQUE_PACKAGES = $(shell printf '%s\n' $(QUICK_PACKAGES) | awk -F/ '!seen[$$NF]++')
 SHORT_TEST      = $(LAZY_GC) $(TEST) -short -p 3 -parallel 8
 
+# PACKAGES and TESTS select a part of make test or make test-thorough. Few packages start the programs
+# in bin, so a selection of packages leaves the build to those that do.
+SELECTED_PACKAGES = $(addprefix ./,$(patsubst ./%,%,$(filter-out ./...,$(PACKAGES))))
+SELECTED_TESTS    = $(if $(value TESTS),-run '$(value TESTS)')
+ifeq ($(SELECTED_PACKAGES),)
+test test-thorough: build
+else
+test test-thorough: export ECP_BUILT :=
+endif
+
 .PHONY: test test-thorough test-race
-test: build envoy $(GOTESTSUM) ## Run the quick tests against real clusters, Envoy and Postgres
+test: envoy $(GOTESTSUM) ## Run the quick tests against real clusters, Envoy and Postgres (PACKAGES, TESTS=regexp)
+ifeq ($(SELECTED_PACKAGES)$(SELECTED_TESTS),)
 	@failed=0; \
 	  $(SHORT_TEST) -ldflags='-s -w' -o dist/tests/ $(UNIQUE_PACKAGES) || failed=1; \
 	  $(call SHORT_TEST,-rest) $(filter-out $(UNIQUE_PACKAGES),$(QUICK_PACKAGES)) || failed=1; \
 	  exit $$failed
+else
+	@$(SHORT_TEST) $(SELECTED_TESTS) $(or $(SELECTED_PACKAGES),$(QUICK_PACKAGES))
+endif
 
-test-thorough: build envoy $(GOTESTSUM) ## Run all untagged tests in full; needs no root
-	@$(LAZY_GC) $(TEST) -p 3 -parallel 8 -timeout 30m $(call packages,)
+test-thorough: envoy $(GOTESTSUM) ## Run all untagged tests in full; needs no root (PACKAGES, TESTS=regexp)
+	@$(LAZY_GC) $(TEST) -p 3 -parallel 8 -timeout 30m $(SELECTED_TESTS) $(or $(SELECTED_PACKAGES),$(call packages,))
 
 test-race: build envoy $(COMPILER) $(GOTESTSUM) ## Run the tests of the concurrent packages under the race detector
 	@failed=0; \
@@ -285,6 +299,11 @@ api-check: $(GOTESTSUM) ## Check that the Go API is compatible with earlier rele
 format: $(GOLANGCI_LINT) ## Format the Go source
 	$(GOLANGCI_LINT) fmt
 	cd $(CONFORMANCE) && $(GOLANGCI_LINT) fmt
+
+# Unlike make generate, this records nothing, so a new field can still be renamed or removed.
+.PHONY: proto
+proto: $(BUF) ## Regenerate only the protobuf code
+	$(BUF) generate
 
 .PHONY: generate
 generate: $(BUF) console envoy ## Regenerate code, the console bundle, docs/reference, the licence notices and the records in deploy/released
