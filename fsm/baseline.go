@@ -1,0 +1,42 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// From LevelExperiments on, held and starting proxies get a fleet's baseline. It is the most proven
+// revision that lacks no delivered protection, so that neither a hold nor a restart opens a site.
+
+// Baseline returns the newest of a fleet's revisions that has delivered a protection to all proxies, or
+// the stable revision if that is newer.
+func Baseline(f *fsmpb.Fleet) uint64 { return baselineOf(f.GetProof()) }
+
+func baselineOf(proof *fsmpb.Proof) uint64 {
+	baseline := max(proof.GetStable(), proof.GetOutdatedBaseline())
+	for _, n := range proof.GetProtected() {
+		baseline = max(baseline, n)
+	}
+	return baseline
+}
+
+// outdateBaseline keeps the baseline in service if an undo, which begins at a revision, is about to
+// remove it from the protected revisions. The undo has not reached all proxies yet, so it cannot take
+// its place. proof must be a copy.
+func (t *transition) outdateBaseline(proof *fsmpb.Proof, firstUndone uint64) {
+	isRemoved := func(n uint64) bool { return n >= firstUndone }
+	if t.level >= LevelExperiments && slices.ContainsFunc(proof.Protected, isRemoved) {
+		proof.OutdatedBaseline = baselineOf(proof)
+	}
+}
+
+// replaceBaseline chooses the baseline after a rollback that has undone the previous one. Revision now
+// has the content of revision to. The remaining protected revisions may lack one of its protections,
+// because their list is incomplete. proof must be a copy.
+func replaceBaseline(proof *fsmpb.Proof, to, now uint64) {
+	proof.OutdatedBaseline = 0
+	if baselineOf(proof) != to {
+		proof.Protected = withProtected(proof.Protected, now)
+	}
+}
