@@ -1,6 +1,7 @@
 // A chart with one bar for each day or revision.
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
+import { mountPlot } from "./plot";
 
 /** Bars of one colour. Each layer is drawn over the previous ones, and tone is the class that has its colour. */
 export interface Layer { name: string; tone: string; values: (number | null)[] }
@@ -31,16 +32,7 @@ export function BarChart({ title, labels, layers, ticks, target, describe }: Bar
     const place = figure.current!.querySelector<HTMLElement>(".plot")!;
     const options = plotOptions(figure.current!, { labels, layers: used, ticks, target }, setPointed);
     const data: uPlot.AlignedData = [labels.map((_, i) => i), ...used.map((layer) => layer.values)];
-    const plot = new uPlot({ ...options, width: place.clientWidth, height }, data, place);
-    const observer = new ResizeObserver(() => plot.setSize({ width: place.clientWidth, height }));
-    observer.observe(place);
-    const scheme = matchMedia("(prefers-color-scheme: dark)");
-    scheme.onchange = () => plot.redraw();
-    return () => {
-      scheme.onchange = null;
-      observer.disconnect();
-      plot.destroy();
-    };
+    return mountPlot(place, { ...options, height }, data);
   }, [JSON.stringify([labels, used, ticks, target])]);
   const pointsAtBar = pointed !== undefined && pointed < labels.length;
   return (

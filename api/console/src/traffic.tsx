@@ -1,10 +1,11 @@
 // What proxies have measured: requests, errors, latency and healthy endpoints of each cluster.
 import { useEffect, useMemo, useRef } from "preact/hooks";
-import uPlot from "uplot";
+import type uPlot from "uplot";
 import { get, path, query } from "./api";
 import { useData, type Data } from "./live";
 import { backendName } from "./names";
 import { Command, Trouble, word } from "./parts";
+import { mountPlot } from "./plot";
 import { parameters, setParameter } from "./route";
 import type { MetricReport, ReportedMetric } from "./wire";
 
@@ -129,29 +130,19 @@ export function Chart({ title, span, times, lines, marks = [] }: { title: string
   const data = JSON.stringify([times.map((t) => Date.parse(t) / 1000), ...lines.map((l) => l.values)]);
   useEffect(() => {
     const element = place.current!;
-    const size = () => ({ width: element.clientWidth, height: 180 });
     // Each drawing reads the colours again, because the system may switch between light and dark.
     const color = () => getComputedStyle(element).color;
     const bad = () => getComputedStyle(element).outlineColor;
     const soft = () => getComputedStyle(element.parentElement!).color;
     const axis = { stroke: soft, grid: { stroke: soft, width: 0.2 }, ticks: { show: false } };
-    const plot = new uPlot({
-      ...size(),
+    return mountPlot(element, {
+      height: 180,
       scales: { x: { range: () => [Date.now() / 1000 - span, Date.now() / 1000] }, y: { range: (_, __, most) => [0, Math.max(most * (marks.length ? 1.6 : 1.1), 1)] } },
       hooks: { draw: [(u) => drawMarks(u, marks, soft())] },
       axes: [{ ...axis, space: 100 }, { ...axis, size: 60 }],
       legend: { markers: { dash: (_, i) => (i > 1 ? "dashed" : "solid") } },
       series: [{}, ...lines.map((l, i) => ({ label: l.name, stroke: l.bad ? bad : color, width: 2, dash: i ? [6, 4] : [] }))],
-    }, JSON.parse(data), element);
-    const observer = new ResizeObserver(() => plot.setSize(size()));
-    observer.observe(element);
-    const scheme = matchMedia("(prefers-color-scheme: dark)");
-    scheme.onchange = () => plot.redraw();
-    return () => {
-      scheme.onchange = null;
-      observer.disconnect();
-      plot.destroy();
-    };
+    }, JSON.parse(data));
   }, [data, span, String(marks)]);
   return <figure class="card"><figcaption>{title}</figcaption><div class="chart" ref={place} /></figure>;
 }
