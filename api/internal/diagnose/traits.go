@@ -28,7 +28,7 @@ func sharedTraits(affected, healthy []*fsmpb.Proxy) (text string) {
 	for _, t := range []trait{
 		{phrase: "all are in zone ", of: func(row *fsmpb.Proxy) string { return row.GetLocality().GetZone() }},
 		{phrase: "all run ", of: (*fsmpb.Proxy).GetBuild},
-		{phrase: "all are connected to node ", of: nodeOf},
+		{phrase: "all are connected to node ", of: soleNode},
 	} {
 		value := t.of(affected[0])
 		if value == "" || t.count(affected, value) < len(affected) {
@@ -51,8 +51,8 @@ func (t trait) count(rows []*fsmpb.Proxy, value string) (n int) {
 	return n
 }
 
-// nodeOf returns the node that has all of a proxy's streams, or "".
-func nodeOf(row *fsmpb.Proxy) string {
+// soleNode returns the node that has all of a proxy's streams, or "".
+func soleNode(row *fsmpb.Proxy) string {
 	streams := row.GetStreams()
 	isElsewhere := func(s *fsmpb.Stream) bool { return s.GetNode() != streams[0].GetNode() }
 	if len(streams) == 0 || slices.ContainsFunc(streams, isElsewhere) {

@@ -26,7 +26,7 @@ func attributeNamed(name string) attribute {
 	case "build":
 		return func(m member) string { return m.row.GetBuild() }
 	case "node":
-		return nodeOf
+		return newestNode
 	case "revision":
 		return revisionOf
 	}
@@ -36,8 +36,8 @@ func attributeNamed(name string) attribute {
 	return nil
 }
 
-// nodeOf returns the node of a proxy's newest stream. An older one may belong to a lost node.
-func nodeOf(m member) string {
+// newestNode returns the node of a proxy's newest stream. An older one may belong to a lost node.
+func newestNode(m member) string {
 	var newest *fsmpb.Stream
 	for _, s := range m.row.GetStreams() {
 		if newest == nil || s.GetSince() > newest.GetSince() {
