@@ -4,15 +4,12 @@ import (
 	"errors"
 	"time"
 
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
 
-const (
-	// maxYield limits a write's wait for a repair, even if this node's clock is behind the log's.
-	maxYield = 3 * time.Second
-	// yieldPoll is the time between two checks of whether the repair has been applied.
-	yieldPoll = 10 * time.Millisecond
-)
+// yieldPoll is the time between two checks of whether the repair has been applied.
+const yieldPoll = 10 * time.Millisecond
 
 // errMustYield makes a write give up the fleet's turn, in order to wait for a repair.
 var errMustYield = errors.New("the change must wait for the repair of a site")
@@ -25,7 +22,9 @@ func (p *pipeline) yieldToRepair() error {
 	}
 	p.hasYielded = true
 	p.c.EndTurn()
-	deadline := time.Now().Add(maxYield)
+	// The time left on the log's clock limits the wait, even if this node's clock is behind.
+	st := p.s.node.State()
+	deadline := time.Now().Add(time.Duration(p.yieldUntil(st) - st.Stamp()))
 	for p.isRepairDue() && time.Now().Before(deadline) {
 		if !wait.Sleep(p.c.Ctx, yieldPoll) {
 			return p.c.Ctx.Err()
@@ -41,7 +40,13 @@ func (p *pipeline) mustYield() bool {
 
 func (p *pipeline) isRepairDue() bool {
 	st := p.s.node.State()
-	f, _ := st.Fleet(p.Change.Command.Tenant, p.Change.Command.Fleet)
 	now := max(time.Now().UnixNano(), st.Stamp()) // this node's clock may be behind the log's
-	return now < f.GetProof().GetYieldUntil()
+	return now < p.yieldUntil(st)
+}
+
+// yieldUntil returns the log time until which the fleet's writes wait. The state machine keeps it
+// within a few seconds of the state's stamp, also after a rewind or a restore.
+func (p *pipeline) yieldUntil(st *fsm.State) int64 {
+	f, _ := st.Fleet(p.Change.Command.Tenant, p.Change.Command.Fleet)
+	return f.GetProof().GetYieldUntil()
 }
