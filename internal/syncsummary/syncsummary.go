@@ -30,15 +30,18 @@ func SyncOf(p *fsmpb.ProxySync) Sync {
 	return Sync{Proxy: p.GetProxy(), State: p.GetState(), Revision: p.GetRevision(), Detail: p}
 }
 
-// merge combines two reports of one proxy, like [fsm.WorseSync]: it has the worse state and the
-// older revision.
+// merge combines two reports of one proxy with [fsm.WorseSync]. It passes copies, which stay on the
+// stack, because a Detail may be nil or shared.
 func merge(a, b Sync) Sync {
-	worse := a
-	if b.State > a.State {
-		worse = b
+	first := &fsmpb.ProxySync{State: a.State, Revision: a.Revision}
+	second := &fsmpb.ProxySync{State: b.State, Revision: b.Revision}
+	worse := fsm.WorseSync(first, second)
+	merged := a
+	if worse == second {
+		merged = b
 	}
-	worse.Revision = min(a.Revision, b.Revision)
-	return worse
+	merged.Revision = worse.Revision
+	return merged
 }
 
 // message returns the report as a node sends it. It may change s.Detail.
