@@ -165,6 +165,7 @@ linters:
             - github.com/org/envoy-control-plane/internal/gateway/kinds
             - github.com/org/envoy-control-plane/internal/gateway/oidcdiscovery
             - github.com/org/envoy-control-plane/internal/gateway/policyapi
+            - github.com/org/envoy-control-plane/internal/revision/baking
             - github.com/org/envoy-control-plane/internal/site
           deny:
             - {pkg: github.com/org/envoy-control-plane, desc: "ecpctl reaches the cluster through api/client only"}

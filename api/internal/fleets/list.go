@@ -13,6 +13,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/revision/baking"
 )
 
 // waitsFor says what the last rollout of a fleet waits for, or why it has failed. It is "" while proxies take it.
@@ -34,11 +35,9 @@ func waitsFor(last *fsmpb.Rollout, n headcount) string {
 // describeBake says which proxies have a revision that is not stable yet. A rollout tolerates some
 // that reject it or stay silent, and ignores rejections that it did not cause.
 func describeBake(r *fsmpb.Rollout, n headcount) string {
-	text := "offered to all proxies, not stable yet"
-	// A rollback skips the steps, and keeps the counts of the rollout that it undoes.
-	if step := r.GetSteps()[r.GetStep()]; step.GetProxies() > 0 && r.GetSpreadAt() != r.GetStartedAt() {
-		text = fmt.Sprintf("accepted by %d of %d proxies, not stable yet", step.GetSynced(), step.GetProxies())
-	}
+	step := r.GetSteps()[r.GetStep()]
+	last := baking.Step{Proxies: step.GetProxies(), Synced: step.GetSynced(), Skipped: r.GetSpreadAt() == r.GetStartedAt()}
+	text := last.Describe(fmt.Sprintf("%d proxies", last.Proxies))
 	if n.rejected > 0 {
 		text += fmt.Sprintf("; %d with a rejection", n.rejected)
 	}
