@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
 	"github.com/org/envoy-control-plane/deploy/local"
@@ -29,6 +30,9 @@ type apiOptions struct {
 	sizes  []int
 	events []int
 	phases []string
+	// loopingPercent is the share of the proxies that keep restarting in a second run; 0: no such run.
+	loopingPercent float64
+	loopUptime     time.Duration
 }
 
 func (a *app) apiCommand() *cobra.Command {
@@ -59,6 +63,10 @@ These phases run only if --phases names them:
 The simulated proxies compete with the nodes for the CPU, which real ones do not. To measure
 the nodes, use --proxy-nice 19. That also slows the proxies, which softens a reconnect storm.
 
+--looping repeats the measurement on new nodes while some proxies keep restarting, and prints
+the ratios to the run without restarts. No phase waits for those proxies. The leader has the
+most work with them in busy-fleet, where the revisions are not stable yet.
+
 Requests are sent at a fixed rate, and timed from when they were due. Like a load balancer,
 the client uses the nodes that pass /ready, and tries another if a connection is refused.
 It never repeats a request that got an error response. /health does no work, so its latency
@@ -74,16 +82,24 @@ audit and reports on a year of generated events. A page of history or audit that
 than twice as long as on the smallest archive is a violation.`,
 		Example: `  ecpbench api
   ecpbench api --proxies 10000 --phases rest,churn --metrics-interval 10s
+  ecpbench api --proxies 10000 --phases rest,rollout,busy-fleet --looping 2
   ecpbench api --proxies 10000 --proxy-nice 19 --round-robin --release affbf818`,
 		Args: cobra.NoArgs,
 	}
-	f := cmd.Flags()
+	o.addAPIFlags(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return a.measureAPI(cmd.Context(), o) }
+	return cmd
+}
+
+func (o *apiOptions) addAPIFlags(f *pflag.FlagSet) {
 	o.addCluster(f, 1)
 	f.IntSliceVar(&o.sizes, "proxies", []int{1000, 10_000}, "numbers of proxies; each gets a new cluster")
 	f.IntSliceVar(&o.events, "events", []int{250_000, 2_500_000}, "numbers of events in the archive phase")
 	f.StringSliceVar(&o.phases, "phases", []string{"rest", "churn", "rollout", "restart", "kill", archivePhase}, "phases to run")
 	f.IntVar(&o.load.nice, "proxy-nice", 0, "lower the CPU priority of the simulated proxies by this nice value, from 0 to 19")
 	f.BoolVar(&o.load.roundRobin, "round-robin", false, "proxies try the nodes in turn, like generated bootstraps, instead of at random")
+	f.Float64Var(&o.loopingPercent, "looping", 0, "compare with a run in which this `PERCENT` of the proxies keep restarting")
+	f.DurationVar(&o.loopUptime, "loop-uptime", 10*time.Second, "mean time between two restarts of a looping proxy")
 	f.IntVar(&o.load.fleets, "fleets", 1, "number of fleets")
 	f.IntVar(&o.load.clusters, "clusters", 20, "clusters per fleet")
 	f.IntVar(&o.rate, "rate", 30, "requests per second")
@@ -94,8 +110,6 @@ than twice as long as on the smallest archive is a violation.`,
 	f.BoolVar(&o.skipMissingRoutes, "skip-missing-routes", false, "do not count requests for a route that --release lacks as failed")
 	f.StringVar(&o.load.profile, "profile", "", "write the nodes' CPU profiles of each phase to `DIR`; this slows the nodes")
 	f.StringSliceVar(&o.ecpArgs, "serve-args", nil, "additional flags for envoy-control-plane serve")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return a.measureAPI(cmd.Context(), o) }
-	return cmd
 }
 
 func (o *apiOptions) check() error {
@@ -115,6 +129,12 @@ func (o *apiOptions) check() error {
 		return misuse("--metrics-interval must not be negative")
 	case o.load.nice < 0 || o.load.nice > 19:
 		return misuse("--proxy-nice is %d; it must be 0 to 19", o.load.nice)
+	case o.loopingPercent < 0 || o.loopingPercent > 50:
+		return misuse("--looping is %g; it must be 0 to 50", o.loopingPercent)
+	case o.loopingPercent > 0 && o.release != "":
+		return misuse("--looping and --release each select a comparison; use only one")
+	case o.loopUptime < time.Second:
+		return misuse("--loop-uptime is %v; it must be at least 1s", o.loopUptime)
 	case o.limit <= o.lasting:
 		return misuse("--phase-timeout must be longer than --for")
 	}
@@ -163,6 +183,11 @@ func (a *app) measureAPI(ctx context.Context, o *apiOptions) error {
 		Requests: o.rate, MetricsSeconds: o.load.metrics.Seconds(),
 		ProxyNice: o.load.nice, RoundRobin: o.load.roundRobin,
 	}
+	if o.loopingPercent > 0 {
+		o.servers = []string{threenodes.ECP, withLoops}
+		setup.LoopingPercent = o.loopingPercent
+		setup.LoopSeconds = o.loopUptime.Seconds()
+	}
 	budget := max(defaultStateBudget, most/proxiesPerMiB)
 	o.ecpArgs = append([]string{"--state-budget", strconv.Itoa(budget)}, o.ecpArgs...)
 	var missed error
@@ -176,13 +201,16 @@ func (a *app) measureAPI(ctx context.Context, o *apiOptions) error {
 		for _, kind := range o.servers {
 			r.result.addSize(kind, samples[kind])
 		}
+		if o.loopingPercent > 0 {
+			r.result.compare(threenodes.ECP)
+		}
 		missed = r.result.missedTargets(ctx)
 		return nil
 	})
 	return errors.Join(err, missed)
 }
 
-// measureVersion measures this version or the release at every size.
+// measureVersion measures this version, with or without loops, or the release at every size.
 func (o *apiOptions) measureVersion(ctx context.Context, run *clusterRun, kind string) (all scaleSample, err error) {
 	for _, proxies := range o.proxySizes() {
 		s, err := o.measureProxies(ctx, run, kind, proxies)
@@ -197,7 +225,7 @@ func (o *apiOptions) measureVersion(ctx context.Context, run *clusterRun, kind s
 			all.violations = append(all.violations, s.violations...)
 		}
 	}
-	if slices.Contains(o.phases, archivePhase) {
+	if slices.Contains(o.phases, archivePhase) && kind != withLoops {
 		err = o.measureArchives(ctx, run, kind, &all)
 	}
 	return all, err

@@ -59,6 +59,9 @@ func (o *apiOptions) measureProxies(ctx context.Context, run *clusterRun, kind s
 	r.members = threenodes.Members
 	r.load = o.load
 	r.load.streams = proxies
+	if kind == withLoops {
+		r.load.loops = o.loopsFor(proxies)
+	}
 	defer func() { err = errors.Join(err, r.stop(ctx)) }()
 	if err := r.start(ctx, run, o.processes); err != nil {
 		return r.scaleSample, err
@@ -81,12 +84,12 @@ func (o *apiOptions) measureProxies(ctx context.Context, run *clusterRun, kind s
 	return r.scaleSample, err
 }
 
-// awaitMetrics waits until the live traffic includes every proxy.
+// awaitMetrics waits until the live traffic includes every steady proxy.
 func (r *scaleRun) awaitMetrics(ctx context.Context) error {
 	return r.eachFleet(ctx, func(ctx context.Context, fleet int) error {
 		return poll(ctx, func() (string, error) {
 			live, err := r.api.FleetTraffic(ctx, fleetName(fleet), client.TrafficOptions{})
-			if err != nil || live.ReportingProxies == r.load.streams/r.load.fleets {
+			if err != nil || live.ReportingProxies >= r.load.steadyProxies() {
 				return "", err
 			}
 			return fmt.Sprintf("%d proxies of fleet %s send metrics", live.ReportingProxies, live.Fleet), nil

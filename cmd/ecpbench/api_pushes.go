@@ -51,6 +51,7 @@ func (r *scaleRun) reviseConstantly(ctx context.Context) error {
 	ticker := time.NewTicker(busyFleetEvery)
 	defer ticker.Stop()
 	var took []float64
+	before := r.revisions[0]
 	for until := time.Now().Add(r.options.lasting); len(took) == 0 || time.Now().Before(until); {
 		<-ticker.C
 		r.markers.Cluster++
@@ -63,6 +64,9 @@ func (r *scaleRun) reviseConstantly(ctx context.Context) error {
 	used, _, err := r.usedCPU()
 	if err != nil {
 		return err
+	}
+	if rollbacks := int(r.revisions[0]-before) - len(took); rollbacks > 0 {
+		r.violate(violatedRollback, "fleet %s had %d rollbacks although no proxy rejected anything", fleetName(0), rollbacks)
 	}
 	slices.Sort(took)
 	r.add("a revision, p50", "ms", quantile(took, 0.5))
@@ -100,6 +104,7 @@ func (r *scaleRun) connectSmallFleet(ctx context.Context, a *app) (err error) {
 	o.fleets++
 	o.streams = o.fleets * smallFleetProxies
 	o.nice = 0
+	o.loops = loops{}
 	if r.smallFleet, err = r.startClients(ctx, a, &o, fleet, o.fleets); err != nil {
 		return err
 	}

@@ -59,6 +59,46 @@ func TestAPI(t *testing.T) {
 	}
 }
 
+func TestAPIWithLoopingProxies(t *testing.T) {
+	tier.Soak(t)
+	bin, err := local.Binaries(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	code := run(t.Context(), []string{
+		"api", "--proxies", "20", "--clusters", "2", "--for", "5s", "--phases", "churn,busy-fleet",
+		"--looping", "10", "--loop-uptime", "1s",
+		"--bin", filepath.Join(bin, "envoy-control-plane"), "--dir", t.TempDir(), "-o", "json",
+	}, strings.NewReader(""), &out, t.Output())
+	r := &result{}
+	if err := json.Unmarshal(out.Bytes(), r); err != nil || len(r.Servers) != 2 {
+		t.Fatalf("exit code %d, result %q: %v", code, &out, err)
+	}
+	const restarts = "20 proxies, busy-fleet: restarts of looping proxies"
+	steady, looping := r.Servers[0], r.Servers[1]
+	if f := looping.figure(restarts); f == nil || f.Value == 0 || steady.figure(restarts) != nil {
+		t.Errorf("restarts: %+v with loops, %+v without", f, steady.figure(restarts))
+	}
+	if f := looping.figure("20 proxies, churn: GET routes, p50"); f == nil || f.Ratio == nil {
+		t.Errorf("the runs were not compared: %+v", f)
+	}
+}
+
+func TestEachFleetHasLoopingProxies(t *testing.T) {
+	o := &apiOptions{scaleOptions: scaleOptions{load: options{streams: 1000, fleets: 4}}, loopingPercent: 2}
+	o.load.loops = o.loopsFor(o.load.streams)
+	perFleet := make([]int, o.load.fleets)
+	for proxy := range o.load.streams {
+		if o.load.isLooping(proxy) {
+			perFleet[proxy%o.load.fleets]++
+		}
+	}
+	if !slices.Equal(perFleet, []int{5, 5, 5, 5}) || o.load.steadyProxies() != 245 {
+		t.Errorf("%v proxies loop, and %d per fleet do not", perFleet, o.load.steadyProxies())
+	}
+}
+
 func TestOnlyAReleaseMayLackRoutes(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, `{"code":"`+r.URL.Path[1:]+`"}`, http.StatusNotFound)

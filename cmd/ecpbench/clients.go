@@ -26,6 +26,8 @@ type proxyCounts struct {
 	lastFailure error
 	// Outages are the times from the end of a stream until the next one was configured.
 	Outages []time.Duration `json:"outages,omitempty"`
+	// Restarts counts the restarts of the looping proxies.
+	Restarts int `json:"restarts,omitempty"`
 	// LastEndpoints is when a proxy last received a new endpoints marker. It is never reset.
 	LastEndpoints time.Time `json:"last_endpoints,omitzero"`
 }
@@ -64,6 +66,8 @@ func (a *app) clientsCommand() *cobra.Command {
 	f.IntVar(&o.parallel, "parallel", 1, "number of proxies that make their first attempt concurrently")
 	f.DurationVar(&o.metrics, "metrics-interval", 0, "how often each proxy sends metrics; 0: never")
 	f.BoolVar(&o.roundRobin, "round-robin", false, "try the nodes in turn")
+	f.IntVar(&o.loops.perFleet, "looping", 0, "number of proxies in each fleet that keep restarting")
+	f.DurationVar(&o.loops.uptime, "loop-uptime", 0, "mean time between two restarts of a looping proxy")
 	f.IntVar(&process, "process", process, "number of this process, from 0")
 	f.IntVar(&processes, "processes", processes, "number of processes")
 	cmd.RunE = func(cmd *cobra.Command, nodes []string) error {
@@ -96,7 +100,11 @@ func newClients(o *options, nodes []string, process, processes int) (*clients, e
 	var own []*proxy
 	for i := process; i < len(set.all); i += processes {
 		own = append(own, set.all[i])
-		c.all = append(c.all, &retryingProxy{proxy: set.all[i], clients: c, versions: map[string]map[string]string{}})
+		p := &retryingProxy{proxy: set.all[i], clients: c, versions: map[string]map[string]string{}}
+		if o.isLooping(i) {
+			p.uptime = o.loops.uptime
+		}
+		c.all = append(c.all, p)
 	}
 	set.all = own
 	return c, set.certify(o.authorities)
@@ -116,7 +124,8 @@ func (c *clients) do(ctx context.Context, o *options, line command) (a answer, e
 	case "connect":
 		go c.connect(ctx, c.all, o.parallel)
 	case "expect":
-		c.expected, c.pending = line.Markers, slices.Clone(c.all)
+		c.expected = line.Markers
+		c.pending = slices.DeleteFunc(slices.Clone(c.all), (*retryingProxy).isLooping)
 	case "count":
 		a.Proxies = c.count()
 	default:
@@ -139,7 +148,11 @@ func (c *clients) connect(ctx context.Context, proxies []*retryingProxy, paralle
 	gate := make(chan struct{}, parallel)
 	for _, p := range proxies {
 		gate <- struct{}{}
-		c.running.Go(func() { p.run(ctx, sync.OnceFunc(func() { <-gate })) })
+		run := p.run
+		if p.isLooping() {
+			run = p.loop
+		}
+		c.running.Go(func() { run(ctx, sync.OnceFunc(func() { <-gate })) })
 	}
 }
 

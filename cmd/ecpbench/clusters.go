@@ -144,6 +144,8 @@ type ClusterSetup struct {
 	MetricsSeconds float64 `json:"metrics_seconds,omitempty"`
 	ProxyNice      int     `json:"proxy_nice,omitempty"`
 	RoundRobin     bool    `json:"round_robin,omitempty"`
+	LoopingPercent float64 `json:"looping_percent,omitempty"`
+	LoopSeconds    float64 `json:"loop_seconds,omitempty"`
 	// SyncMicros is how long a write of 4 KiB with its fdatasync takes.
 	SyncMicros float64 `json:"sync_us"`
 }
@@ -177,6 +179,8 @@ func (s *ClusterSetup) head(text *strings.Builder) {
 		{s.MetricsSeconds > 0, ", proxy metrics every %g s", s.MetricsSeconds},
 		{s.ProxyNice > 0, ", proxies at nice %d", s.ProxyNice},
 		{s.RoundRobin, ", round robin over %d nodes", s.Nodes},
+		{s.LoopingPercent > 0, ", with and without %g%% of the proxies restarting", s.LoopingPercent},
+		{s.LoopingPercent > 0, " every %g s", s.LoopSeconds},
 		{s.Busy > 0, ", %d busy processes beside", s.Busy},
 		{s.Paused > 0, ", %d pauses (SIGSTOP) of the leader", s.Kills},
 		{s.Paused > 0, " for %g s", s.Paused},

@@ -40,6 +40,7 @@ type options struct {
 	nice int
 	// roundRobin makes their proxies try the nodes in turn, instead of at random.
 	roundRobin bool
+	loops      loops
 
 	streams, rounds, changes, parallel int
 	rate                               int           // changes per second; 0: one at a time

@@ -48,6 +48,8 @@ type retryingProxy struct {
 	// identity is the encoded node of the first request. If it is nil, the proxy sends only its ID and fleet.
 	identity []byte
 	reaction reaction
+	// uptime is the mean time between restarts, or 0 if the proxy never restarts.
+	uptime time.Duration
 	// versions has the version of each resource, by type and name.
 	versions map[string]map[string]string
 	backoff  time.Duration // upper limit of the next delay
@@ -208,7 +210,7 @@ func (p *retryingProxy) store(r *response) {
 	r.eachResource(func(name, version, encoded []byte) {
 		p.versions[r.typeURL][string(name)] = string(version)
 		switch {
-		case string(name) != first:
+		case string(name) != first || p.isLooping():
 		case r.typeURL == fsm.TypeCluster:
 			p.cluster = findMarker(encoded)
 		default:

@@ -27,7 +27,7 @@ const concurrentFleets = 8
 
 // scaleCluster is the processes of one size of the cluster benchmark, and their configuration.
 type scaleCluster struct {
-	kind     string // threenodes.ECP or release
+	kind     string // threenodes.ECP, release or withLoops
 	members  int
 	load     options
 	postgres *local.Postgres
@@ -92,6 +92,7 @@ func (c *scaleCluster) startClients(ctx context.Context, a *app, o *options, pro
 		"--streams", strconv.Itoa(o.streams), "--parallel", strconv.Itoa(o.parallel), "--authorities", o.authorities,
 		"--fleets", strconv.Itoa(o.fleets), "--clusters", strconv.Itoa(o.clusters), "--metrics-interval", o.metrics.String(),
 		"--round-robin=" + strconv.FormatBool(o.roundRobin),
+		"--looping", strconv.Itoa(o.loops.perFleet), "--loop-uptime", o.loops.uptime.String(),
 	}, c.nodes.XDS()...)
 	if o.nice == 0 {
 		return startChild(ctx, a.err, args...)

@@ -114,7 +114,11 @@ func (r *scaleRun) add(name, unit string, value float64) {
 func (r *scaleRun) violate(kind, format string, args ...any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.violations = append(r.violations, violation{kind, fmt.Sprintf("%d proxies, %s: ", r.load.streams, r.phase) + fmt.Sprintf(format, args...)})
+	where := fmt.Sprintf("%d proxies, %s", r.load.streams, r.phase)
+	if r.kind == withLoops {
+		where += " with loops"
+	}
+	r.violations = append(r.violations, violation{kind, where + ": " + fmt.Sprintf(format, args...)})
 }
 
 // measurePhase runs a phase, checks for elections, and adds the figures that all phases have.
@@ -148,6 +152,9 @@ func (r *scaleRun) measurePhase(ctx context.Context, run func(context.Context) e
 	r.add("client CPU per proxy", "us", micros(clientsNow-clients)/float64(r.load.streams))
 	r.add("reconnections", "", float64(len(r.counts.Outages)))
 	r.add("failed attempts", "", float64(r.counts.Failed))
+	if r.load.loops.perFleet > 0 {
+		r.add("restarts of looping proxies", "", float64(r.counts.Restarts))
+	}
 	if r.stoppedLeaders > 0 {
 		r.Figures = append(r.Figures, quantiles(r.phase+": a proxy without a stream", "s", time.Second,
 			[]proxyCounts{r.counts}, func(c proxyCounts) []time.Duration { return c.Outages })...)
@@ -165,6 +172,7 @@ func (r *scaleRun) count() error {
 		}
 		r.counts.Pending += a.Proxies.Pending
 		r.counts.Failed += a.Proxies.Failed
+		r.counts.Restarts += a.Proxies.Restarts
 		r.counts.Outages = append(r.counts.Outages, a.Proxies.Outages...)
 		r.counts.LastError = cmp.Or(a.Proxies.LastError, r.counts.LastError)
 		if a.Proxies.LastEndpoints.After(r.counts.LastEndpoints) {
@@ -174,7 +182,7 @@ func (r *scaleRun) count() error {
 	return nil
 }
 
-// awaitProxies waits until every proxy is connected and has received the latest changes.
+// awaitProxies waits until every steady proxy is connected and has received the latest changes.
 func (r *scaleRun) awaitProxies(ctx context.Context) error {
 	if err := r.tell(command{Do: "expect", Markers: r.markers}); err != nil {
 		return err
@@ -192,9 +200,9 @@ func (r *scaleRun) awaitProxies(ctx context.Context) error {
 var errRolledBack = errors.New("a fleet was rolled back")
 
 // awaitFleets waits until the nodes report that every fleet's rollout has ended, and that all of
-// its proxies are synced.
+// its proxies are synced, apart from as many as loop.
 func (r *scaleRun) awaitFleets(ctx context.Context) error {
-	size := r.load.streams / r.load.fleets
+	size := r.load.steadyProxies()
 	return r.eachFleet(ctx, func(ctx context.Context, fleet int) error {
 		return poll(ctx, func() (string, error) {
 			f, err := r.api.GetFleet(ctx, fleetName(fleet))
@@ -204,11 +212,11 @@ func (r *scaleRun) awaitFleets(ctx context.Context) error {
 			case f.State == wire.RolloutDegraded || f.Revision > r.revisions[fleet]:
 				r.violate(violatedRollback, "fleet %s was rolled back although no proxy rejected anything: %s", f.Name, f.Reason)
 				return "", errRolledBack
-			case f.Connected != size || f.Stable != r.revisions[fleet] && r.markers.Cluster > 0:
+			case f.Connected < size || f.Stable != r.revisions[fleet] && r.markers.Cluster > 0:
 				return fmt.Sprintf("fleet %s has %d of %d proxies, and its rollout is %s: %s", f.Name, f.Connected, size, f.State, f.Reason), nil
 			}
 			status, err := r.api.FleetStatus(ctx, f.Name, client.StatusQuery{})
-			if err != nil || status.Proxies.Synced == size {
+			if err != nil || status.Proxies.Synced >= size {
 				return "", err
 			}
 			return fmt.Sprintf("the status of fleet %s is %+v", f.Name, status.Proxies), nil
