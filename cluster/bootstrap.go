@@ -38,8 +38,8 @@ type bootstrapper struct {
 	// level is the initial feature level of the cluster that this node has helped
 	// to create; 0: it has not.
 	level atomic.Uint32
-	// foreign are the ignored clusters that the log has named. Only run uses it.
-	foreign []string
+	// loggedForeign are the ignored clusters that the log has named. Only run uses it.
+	loggedForeign []string
 	// ignored is from the last search for a cluster, and nil before the first.
 	ignored atomic.Pointer[ignoredClusters]
 }
@@ -145,8 +145,7 @@ var errBusy = errors.New("another bootstrap is already in progress")
 // cluster, unless that cluster is foreign.
 func (b *bootstrapper) findCluster(ctx context.Context, rt *runtime) (wait string, err error) {
 	v := b.n.probeMembers(ctx, rt)
-	b.logForeign(v.foreign)
-	b.ignored.Store(&ignoredClusters{ids: v.foreign, silent: v.silent})
+	b.ignoreForeign(v)
 	members, wait := v.members()
 	if wait != "" {
 		return wait, nil
@@ -202,18 +201,6 @@ func (b *bootstrapper) findCluster(ctx context.Context, rt *runtime) (wait strin
 	return b.collectPromises(ctx, rt, p)
 }
 
-// logForeign names each ignored cluster once.
-func (b *bootstrapper) logForeign(ids []string) {
-	for _, id := range ids {
-		if slices.Contains(b.foreign, id) {
-			continue
-		}
-		b.foreign = append(b.foreign, id)
-		b.n.log.Warn("ignoring another cluster that has contacted this node; to join it, add one of its nodes to --join; "+
-			"to keep the clusters apart, give each its own --gossip-key-file", "cluster_id", id)
-	}
-}
-
 func noAnswerFrom(silent []string) string {
 	if len(silent) == 0 {
 		return ""
@@ -226,13 +213,11 @@ func noAnswerFrom(silent []string) string {
 // nodes that do not see each other would create two clusters.
 func (b *bootstrapper) chooseMembers(v probeResults) (chosen []*clusterpb.Seed, wait string) {
 	cfg := &b.n.cfg
-	// A silent address could also belong to an ignored cluster, which would then not be foreign.
-	needsAll := len(cfg.InitialMembers) == 0 || len(v.foreign) > 0
-	if needsAll && len(v.silent) > 0 {
+	if len(cfg.InitialMembers) == 0 && len(v.silent) > 0 {
 		return nil, "responses from " + strings.Join(v.silent, ", ")
 	}
-	if nodes := v.undecided(); len(nodes) > 0 {
-		return nil, fmt.Sprintf("%s to join or ignore cluster %s", strings.Join(nodes, ", "), strings.Join(v.foreign, ", "))
+	if wait := v.foreignWait(); wait != "" {
+		return nil, wait
 	}
 	if len(cfg.InitialMembers) > 0 {
 		return b.initialMembers(v)

@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
 )
@@ -43,6 +45,19 @@ func (n *Node) foreignClusters(ctx context.Context, rt *runtime, responses []mem
 	return slices.Compact(ids)
 }
 
+// ignoreForeign records the foreign clusters that a search has found, and logs each of them once.
+func (b *bootstrapper) ignoreForeign(v probeResults) {
+	for _, id := range v.foreign {
+		if slices.Contains(b.loggedForeign, id) {
+			continue
+		}
+		b.loggedForeign = append(b.loggedForeign, id)
+		b.n.log.Warn("ignoring another cluster that has contacted this node; to join it, add one of its nodes to --join; "+
+			"to keep the clusters apart, give each its own --gossip-key-file", "cluster_id", id)
+	}
+	b.ignored.Store(&ignoredClusters{ids: v.foreign, silent: v.silent})
+}
+
 // ignoredClusters are the clusters that an empty node does not join. Its methods accept nil.
 type ignoredClusters struct {
 	ids []string
@@ -61,6 +76,19 @@ func (c *ignoredClusters) confirmed() []string {
 		return nil
 	}
 	return c.ids
+}
+
+// foreignWait returns what a node waits for before it may create a cluster beside the foreign ones,
+// or "" for nothing.
+func (v probeResults) foreignWait() string {
+	// A silent address could also belong to an ignored cluster, which would then not be foreign.
+	if len(v.foreign) > 0 && len(v.silent) > 0 {
+		return "responses from " + strings.Join(v.silent, ", ")
+	}
+	if nodes := v.undecided(); len(nodes) > 0 {
+		return fmt.Sprintf("%s to join or ignore cluster %s", strings.Join(nodes, ", "), strings.Join(v.foreign, ", "))
+	}
+	return ""
 }
 
 // undecided returns the other nodes that have not confirmed all the foreign clusters. Each node has its
