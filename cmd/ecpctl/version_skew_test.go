@@ -84,6 +84,35 @@ func TestOlderNodes(t *testing.T) {
 	ecpctl(t, api, "", "create", "fleet", "edge", "--strategy", "unheard-of").exits(cli.ExitFailed).keepsQuiet(hint)
 }
 
+// A flag that an older node refuses gets the hint, and a bad value for a current node does not.
+func TestFlagsThatOlderNodesRefuse(t *testing.T) {
+	t.Parallel()
+	const hint = "upgrade the nodes first"
+	const fleet = "/tenants/default/fleets/edge"
+	for _, c := range []struct{ command, request, part string }{
+		{"create fleet edge --changes independent", "PATCH " + fleet, "settings.changes"},
+		{"history --proxy edge-1", "GET /tenants/default/history", "query.proxy"},
+		{"reports availability --interval day", "GET /tenants/default/reports/availability", "query.interval"},
+		{"rollout pause --fleet edge --keep", "POST " + fleet + "/rollout/pause", "query.keep"},
+		{"rollout retry --fleet edge --revision 2", "POST " + fleet + "/rollout/retry", "query.revision"},
+	} {
+		t.Run(c.part, func(t *testing.T) {
+			t.Parallel()
+			s := newCanned(t)
+			refusedWith := func(code wire.Code) *result {
+				s.on(c.request, 400, wire.Problem{Status: 400, Code: code, Errors: []wire.FieldError{{Path: c.part}}})
+				return ecpctl(t, s.url, "", strings.Fields(c.command)...).exits(cli.ExitFailed)
+			}
+			unknown := wire.CodeUnknownField
+			if strings.HasPrefix(c.part, "query.") {
+				unknown = wire.CodeInvalidParameter
+			}
+			refusedWith(unknown).complains(hint)
+			refusedWith(wire.CodeInvalid).keepsQuiet(hint)
+		})
+	}
+}
+
 // keepsQuiet fails the test if standard error has the text.
 func (r *result) keepsQuiet(text string) *result {
 	r.t.Helper()

@@ -21,31 +21,24 @@ const (
 	PartPruneIngresses = "prune_ingresses"
 	PartReleasedBy     = "query.released_by"
 	PartServerName     = "tls_server_name"
-
-	partDryRun   = "query.dry_run"
-	partContent  = "query.content"
-	partDeleted  = "query.deleted"
-	partStrategy = "strategy"
-	partSettings = "settings.strategy"
-	partPart     = "query.part"
-	partDNS      = "dns"
-	partIssuer   = "query.issuer"
-	partEmail    = "email"
-	partCheck    = "settings.site_check"
-	partProbing  = "settings.probe"
-
-	partCloudflare = "dns.cloudflare"
-	partScheme     = "scheme"
-	partDatacenter = "consul.datacenter"
-	partNamespace  = "consul.namespace"
-
-	partDocuments       = "documents"
-	partDeleteDocuments = "delete_documents"
-	partRetranslate     = "retranslate"
-	partEnable          = "enable"
-	partFleetSecrets    = "fleet_secrets"
-	partOIDCProviders   = "oidc_providers"
 )
+
+// newerParts returns the parts whose refusal makes every command tell the user to upgrade the nodes.
+// Each is the path of the node's error: "query.NAME" for a parameter, or a field's path in the body.
+// The parts above that it omits are handled by the commands that send them.
+func newerParts() []string {
+	return []string{
+		PartCreate, PartForce, PartServerName,
+		"query.content", "query.deleted", "query.dry_run", "query.interval", "query.issuer", "query.keep",
+		"query.part", "query.proxy", "query.revision",
+		// The settings of a fleet.
+		"settings.changes", "settings.probe", "settings.site_check", "settings.strategy",
+		// Change sets.
+		"delete_documents", "documents", "enable", "fleet_secrets", "oidc_providers", "retranslate", "strategy",
+		// Issuers, role bindings, credentials and sources.
+		"consul.datacenter", "consul.namespace", "dns", "dns.cloudflare", "email", "scheme",
+	}
+}
 
 // olderError is a refusal by a node that does not know the path, or a part of the request.
 type olderError struct{ error }
@@ -68,9 +61,7 @@ func Unsupported(err error, parts ...string) bool {
 
 // recogniseOlder returns an olderError if the error of a command means that the node is older than ecpctl.
 func recogniseOlder(ctx context.Context, c *client.Client, args []string, err error) error {
-	if Unsupported(err, PartCreate, partDryRun, partContent, PartForce, partDeleted, partStrategy, partSettings, partPart, partDNS) ||
-		Unsupported(err, partIssuer, partScheme, PartServerName, partDatacenter, partNamespace, partEmail, partCheck, partProbing) ||
-		Unsupported(err, partDocuments, partDeleteDocuments, partRetranslate, partEnable, partFleetSecrets, partOIDCProviders, partCloudflare) {
+	if Unsupported(err, newerParts()...) {
 		return olderError{err}
 	}
 	if client.CodeOf(err) != wire.CodeUnknownPath || slices.Contains(args, "") { // an empty name gives such a path too
