@@ -180,7 +180,6 @@ func (s *Service) writeFleet(c *rest.Call, raw []byte, command *fsmpb.PutFleet) 
 		return nil, err
 	}
 	labels, settings := command.Labels, settingsJSON(command.Settings)
-	keepsMode := settings.Probe == "" || settings.Changes == ""
 	if command.Keep != nil {
 		st, err := s.node.Cluster.WaitApplied(c.Ctx, r.GetIndex())
 		if err != nil {
@@ -188,16 +187,25 @@ func (s *Service) writeFleet(c *rest.Call, raw []byte, command *fsmpb.PutFleet) 
 		}
 		f, _ := st.Fleet(command.Tenant, command.Name)
 		labels, settings = f.GetLabels(), settingsJSON(f.GetSettings())
-	} else if omitted || keepsMode && now.FeatureLevel() >= fsm.LevelProbes {
+	} else if now.FeatureLevel() >= fsm.LevelSites {
 		f, _ := s.node.StateAfter(c, r).Fleet(command.Tenant, command.Name)
-		settings.SiteCheck = cmp.Or(settings.SiteCheck, siteCheckModes[f.GetSettings().GetSiteCheck()])
-		settings.Probe = cmp.Or(settings.Probe, probeModes[f.GetSettings().GetProbe()])
-		settings.Changes = cmp.Or(settings.Changes, changeModes[f.GetSettings().GetChanges()])
+		settings = settingsJSON(settingsAfterPut(command.Settings, f.GetSettings()))
 	}
 	return &rest.Response{Status: rest.WriteStatus(r), Body: wire.FleetWritten{
 		Name: command.Name, Tenant: command.Tenant, Revision: r.GetRevision(), Index: r.GetIndex(),
 		Labels: rest.LabelsJSON(labels), Settings: settings, Unchanged: r.GetUnchanged(),
 	}}, nil
+}
+
+// settingsAfterPut returns the settings that a PUT has requested, and the stored values of those that
+// it has kept. The requested ones take precedence, because the state may be older or newer than the PUT.
+func settingsAfterPut(requested, stored *fsmpb.FleetSettings) *fsmpb.FleetSettings {
+	settings := cmp.Or(proto.CloneOf(stored), &fsmpb.FleetSettings{})
+	// A PUT resets only these two.
+	settings.RevisionHistoryLimit = 0
+	settings.Strategy = nil
+	proto.Merge(settings, requested)
+	return settings
 }
 
 func (s *Service) deleteFleet(c *rest.Call) (*rest.Response, error) {
