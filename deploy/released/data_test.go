@@ -45,7 +45,7 @@ type record struct {
 // records returns all records, the oldest first.
 func records(t *testing.T) []record {
 	t.Helper()
-	dirs, err := filepath.Glob("data/*")
+	dirs, err := filepath.Glob("data/[0-9]*-*")
 	if err != nil || len(dirs) == 0 {
 		t.Fatalf("there are no records: %v", err)
 	}

@@ -16,5 +16,6 @@
 // release's tests.
 //
 // The bootstraps directory has every form that `ecpctl bootstrap` has printed. The data directory
-// has data stored by released versions; record.sh creates it.
+// has data stored by released versions; record.sh creates it. Its empty go.mod keeps that data out
+// of the module that users of the Go client download.
 package released
