@@ -153,18 +153,13 @@ func TestDrainingEnvoyHidesNoCrash(t *testing.T) {
 		active := m.start("new")
 		m.standby("old")
 		m.replace(cluster(t, "a", 2), listener(t, "l", 80))
-		for i, instance := range []string{"after-crash-1", "after-crash-2"} {
-			if m.revision() != 2 {
-				t.Fatalf("rolled back after %d crashes", i)
-			}
+		for _, instance := range []string{"after-crash-1", "after-crash-2"} {
 			active.want("cluster a")
 			active.close()
 			time.Sleep(time.Second) // simulated
 			active = m.start(instance)
 		}
-		if m.revision() != 3 {
-			t.Error("two crashes did not roll the revision back")
-		}
+		m.wantRestarts("p0", 2, 2)
 	})
 }
 
@@ -207,10 +202,7 @@ func TestReplacingAHungEnvoyIsARestart(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		m, active := newMachine(t)
 		m.replace(cluster(t, "a", 2), listener(t, "l", 80))
-		for i, instances := range [][2]string{{"old", "second"}, {"second", "third"}} {
-			if m.revision() != 2 {
-				t.Fatalf("rolled back after %d hangs", i)
-			}
+		for _, instances := range [][2]string{{"old", "second"}, {"second", "third"}} {
 			active.want("cluster a")
 			_, err := m.server.Answer(t.Context(), &fsmpb.Query{Query: &fsmpb.Query_Standby{Standby: &fsmpb.StandbyQuery{
 				Tenant: "default", Proxy: "p0", Instances: instances[:1], Hung: instances[0],
@@ -220,8 +212,6 @@ func TestReplacingAHungEnvoyIsARestart(t *testing.T) {
 			active = m.start(instances[1])
 			hung.close()
 		}
-		if m.revision() != 3 {
-			t.Error("two hangs did not roll the revision back")
-		}
+		m.wantRestarts("p0", 2, 2)
 	})
 }

@@ -43,6 +43,9 @@ func (s *Server) answerAsked(q *fsmpb.AskedQuery) *fsmpb.AskedAnswer {
 		if q.GetStopEarly() && len(asked) == len(q.GetResources()) {
 			break
 		}
+		if st.held.Load() {
+			continue // it asks for the resources of an earlier revision
+		}
 		all, complete := st.asks(buffer, now)
 		if complete {
 			started[st.id.Proxy] = struct{}{}

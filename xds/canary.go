@@ -52,15 +52,25 @@ func (r *reporter) onTrial(id Identity, revision uint64) bool {
 	return rollout.GetTrial() != nil && revision >= rollout.Trial.First
 }
 
-// reportStableStart reports that a known proxy has started and is assigned the stable revision, so
-// that the state can tell a flapping proxy from a bad revision. Any other start is reported when the
-// proxy leaves the stable revision. r.mu is held.
+// reportStableStart reports that a known proxy has started and receives its assigned revision
+// first, as when that is the baseline. Any other start is reported when the proxy leaves the baseline, or
+// by reportUnfinishedStart. r.mu is held.
 func (r *reporter) reportStableStart(st *stream) {
 	if !st.fresh || st.justStarted.Load() || r.proxyRow(st.id.Tenant, st.id.Proxy) == nil {
 		return
 	}
 	if r.state.Load().FeatureLevel() >= fsm.LevelCanaries {
 		r.enqueue(restartOf(st))
+	}
+}
+
+// reportUnfinishedStart reports the start of a proxy whose stream has ended before it accepted the
+// baseline. The baseline need not be stable, so it may have crashed the proxy. This must precede the
+// report of the stream's end, which replaces the revision that the previous process had.
+func (r *reporter) reportUnfinishedStart(st *stream) {
+	state := r.state.Load()
+	if st.justStarted.Load() && state != nil && state.FeatureLevel() >= fsm.LevelExperiments {
+		r.restarted(st)
 	}
 }
 

@@ -182,7 +182,7 @@ func (st *stream) follow(now time.Time) {
 	if recorded {
 		return
 	}
-	if st.standby.Load() {
+	if st.standby.Load() || st.held.Load() {
 		cs.record(st, math.MaxUint64, func(c *convergence) { c.departed++ })
 		return
 	}

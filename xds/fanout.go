@@ -231,6 +231,7 @@ func (h *hub) update(c changes) (affected, untouched []*stream) {
 		}
 		changed := map[[2]*content.View][]string{}
 		for _, st := range f.members.streams {
+			f.noteHold(st)
 			if move := [2]*content.View{st.view.Load(), f.viewOf(st)}; move[0] != move[1] {
 				if _, known := changed[move]; !known && move[0] != nil {
 					changed[move] = content.ChangedTypes(move[0], move[1])

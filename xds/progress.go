@@ -34,9 +34,17 @@ func (g goal) counts(st *stream) bool {
 	return !st.standby.Load() && (g.ignores == nil || !g.ignores(st))
 }
 
+// isWithheldFrom reports whether a stream's proxy is held on an earlier revision. Such a stream is
+// pending, but nothing that the proxy does can change that.
+func (g goal) isWithheldFrom(st *stream) bool {
+	v := st.view.Load()
+	return st.held.Load() && v != nil && v.Revision < g.revision
+}
+
 // progress says how far the streams of a fleet are.
 type progress struct {
 	streams []syncsummary.Sync
+	// pending are the streams that are worth waiting for.
 	pending []*stream
 	// responding counts the pending streams that lack only a response to recently sent live data.
 	responding int
@@ -72,7 +80,7 @@ func (s *Server) progress(g goal) progress {
 		if responding {
 			out.responding++
 		}
-		if p.State == fsmpb.ProxySync_PENDING {
+		if p.State == fsmpb.ProxySync_PENDING && !g.isWithheldFrom(st) {
 			out.pending = append(out.pending, st)
 		}
 		out.streams = append(out.streams, syncsummary.SyncOf(p))
@@ -88,6 +96,12 @@ func (st *stream) towards(g goal, now time.Time) (p *fsmpb.ProxySync, responding
 		return nil, false
 	}
 	at := st.at(now).WithBaseline(g.baseline)
+	if g.isWithheldFrom(st) {
+		return &fsmpb.ProxySync{
+			Proxy: st.id.Proxy, State: fsmpb.ProxySync_PENDING, Revision: at.Revision(),
+			WaitingFor: "the end of its hold: it keeps restarting",
+		}, false
+	}
 	p = at.Sync(g.revision)
 	p.Proxy = st.id.Proxy
 	sent := at.LiveInFlightSince()
@@ -282,15 +296,19 @@ func (s *Server) answerProgress(ctx context.Context, q *fsmpb.ProgressQuery) *fs
 const maxOthers = 20
 
 // answerRollout tells how far the proxies are that should have a revision. It answers as soon as
-// none of them is pending or one has rejected it. A new proxy may not have the stable revision yet: nobody waits for it.
+// none of them is pending or one has rejected it. A new proxy may not have the baseline yet: nobody waits for it.
 func (s *Server) answerRollout(ctx context.Context, q *fsmpb.RolloutQuery) *fsmpb.RolloutAnswer {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(q.GetWaitMs())*time.Millisecond)
 	defer cancel()
 	s.reporter.reportDepartures(q.GetTenant(), q.GetCanaries())
 	g := s.goalOf(q.GetTenant(), q.GetFleet(), q.GetRevision())
+	without := make(map[string]bool, len(q.GetWithout()))
+	for _, id := range q.GetWithout() {
+		without[id] = true
+	}
 	g.ignores = func(st *stream) bool {
 		v := st.view.Load()
-		return v == nil || v.Revision != q.GetRevision() || st.justStarted.Load() || slices.Contains(q.GetWithout(), st.id.Proxy)
+		return v == nil || v.Revision != q.GetRevision() || st.justStarted.Load() || without[st.id.Proxy]
 	}
 	proxies := syncsummary.ByProxy(s.await(ctx, g).streams)
 	a := &fsmpb.RolloutAnswer{

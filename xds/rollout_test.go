@@ -183,7 +183,7 @@ func TestNewProxyBeginsWithTheStableRevision(t *testing.T) {
 			t.Errorf("first %v, then %v", stable.bodies, target.bodies)
 		}
 		testkit.Until(t, "it is no restart", func() bool { return f.server.reporter.idle() })
-		if p := f.proxy("new"); p.RestartedAt != 0 {
+		if p := f.proxy("new"); len(p.RecentRestarts) > 0 {
 			t.Errorf("%v", p)
 		}
 		// It restarts four times, while the others keep running.
@@ -197,10 +197,7 @@ func TestNewProxyBeginsWithTheStableRevision(t *testing.T) {
 			c.accept("listener l")
 			c.accept("cluster a")
 		}
-		testkit.Until(t, "the fleet goes back", func() bool {
-			fleet, _ := f.current().Fleet("default", "web")
-			return fleet.Revision == 3
-		})
+		f.wantRestarts("new", 2, 2, 2, 2)
 	})
 }
 
@@ -332,14 +329,14 @@ func TestReconnectsDuringARollout(t *testing.T) {
 }
 
 // The end of a stream is reported late, so the cluster still considers the proxy connected when the
-// next revision is created. That revision must not be rolled back when the proxy starts again.
+// next revision is created. That revision must not be accused when the proxy starts again.
 func TestRevisionCreatedWhileAProxyIsDownIsNotBlamed(t *testing.T) {
 	bothProtocols(t, func(t *testing.T, method string) {
 		f := newRollouts(t, func(c *Config) { c.ProxyGrace = time.Minute })
 		c := f.settledProxies(method, 1)[0]
 		f.replace(cluster(t, "a", 2), listener(t, "l", 80))
 		c.want("cluster a")
-		restart := func(meanwhile func(), wantRevision uint64) {
+		restart := func(meanwhile func()) {
 			t.Helper()
 			c.close()
 			testkit.Until(t, "the stream has ended", func() bool { return f.server.Streams() == 0 })
@@ -351,12 +348,10 @@ func TestRevisionCreatedWhileAProxyIsDownIsNotBlamed(t *testing.T) {
 			c.accept("listener l")
 			c.want("cluster a")     // offered, but never acknowledged
 			time.Sleep(time.Second) // simulated
-			if fleet, _ := f.current().Fleet("default", "web"); fleet.Revision != wantRevision {
-				t.Fatalf("the fleet is at revision %d, want %d", fleet.Revision, wantRevision)
-			}
 		}
-		restart(func() {}, 2)
-		restart(func() { f.replace(cluster(t, "a", 3), listener(t, "l", 80)) }, 3)
-		restart(func() {}, 4) // the third restart since the stable revision is a crash loop
+		restart(func() {})
+		restart(func() { f.replace(cluster(t, "a", 3), listener(t, "l", 80)) })
+		restart(func() {})
+		f.wantRestarts("p0", 2, 2, 3)
 	})
 }

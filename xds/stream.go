@@ -39,9 +39,12 @@ type stream struct {
 	// nodes are those that the proxy knows, see knownNodes.
 	nodes unique.Handle[string]
 	// view is what the proxy should have, nil before the fleet's first revision. Only the hub
-	// changes it. justStarted: the proxy first gets the stable revision, on which it can fall back.
+	// changes it. justStarted: the proxy first gets the fleet's baseline, on which it can fall back.
 	view        atomic.Pointer[content.View]
 	justStarted atomic.Bool
+	// held means that the proxy stays on the baseline, because it keeps restarting. Only the hub
+	// changes it.
+	held atomic.Bool
 	// fresh means that the proxy has just started: it claimed no resources when the stream began, and
 	// it is not a gRPC client.
 	fresh bool

@@ -103,8 +103,12 @@ func (t *traffic) compare(st *fsm.State, q *fsmpb.RolloutQuery, now time.Time) (
 		if !ok || row.Fleet != q.GetFleet() {
 			continue
 		}
+		place := fsm.Place(row.Tenant, row.Fleet, id)
+		if d.IsHeld(id, place, row) {
+			continue // its errors would hide those of the step
+		}
 		to := rest
-		if d.RevisionFor(id, fsm.Place(row.Tenant, row.Fleet, id), row) == q.GetRevision() {
+		if d.RevisionFor(id, place, row) == q.GetRevision() {
 			to = step
 		}
 		fsm.AddServed(to, p.in(d.Since(), now))

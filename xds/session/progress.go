@@ -75,8 +75,8 @@ type progress struct {
 	// ackedNumber is the nonce number of the last ACK. A NACK resets it to 0.
 	ackedNumber uint64
 	// sentRevision is the revision of the last response that was sent or skipped. ackedRevision is
-	// the newest revision known to be accepted, and only grows within an epoch. It is needed
-	// because a derived content has no revision.
+	// the newest revision known to be accepted, and only grows within an epoch, unless the proxy
+	// returns to an earlier revision. It is needed because a derived content has no revision.
 	sentRevision, ackedRevision uint64
 
 	// rejected describes the last rejection on this stream. It outlives parked, and is cleared
@@ -212,6 +212,9 @@ func (p *progress) finish(nack bool) (done flight, size int) {
 // reports whether that ends a rejection, and first whether answeredOnce was false until now.
 func (p *progress) accept(c *content.Content) (recovered, first bool) {
 	p.ackedRevision = max(p.ackedRevision, p.acked.Revision(), c.Revision())
+	if newest := c.Base.Revision(); newest > 0 {
+		p.ackedRevision = min(p.ackedRevision, newest) // a held proxy no longer has the later revisions
+	}
 	p.acked = c
 	if p.isParked() || p.sent != c || c.Partial {
 		return false, false // the proxy still lacks the rejected or withheld part
