@@ -201,6 +201,11 @@ TIERED_PACKAGES = $(call go_list,-f '{{range .IgnoredGoFiles}}{{$$.ImportPath}} 
 IF_SHORT        = {{if eq . "$(MODULE)/internal/test/short" "pgregory.net/rapid"}}{{$$.ImportPath}} {{end}}
 ALREADY_TESTED  = $(if $(AFTER_TEST),$(filter-out $(TIERED_PACKAGES),$(QUICK_PACKAGES)))
 
+# In the other packages, it omits the tests that passed in make test and do not depend on their tier.
+REPEAT       := $(CURDIR)/dist/repeat
+QUICK_RESULTS = $(RESULTS)/test.json,$(RESULTS)/test-rest.json
+EXEC_REPEAT   = -exec '"$(REPEAT)" -module $(MODULE) -root "$(CURDIR)" -results "$(QUICK_RESULTS)"'
+
 FULL_TEST   = $(TEST) $(FULL) -timeout 40m
 FULL_STEPS := test-packages test-e2e test-deployment test-controller test-faults
 
@@ -215,7 +220,9 @@ $(FULL_STEPS): build test-tools
 
 # make api-check runs the skipped test.
 test-packages: ## Part of test-all: the packages that belong to no other part
-	@$(LAZY_GC) $(FULL_TEST) -p 3 -parallel 4 -skip TestGoAPICompatibility $(filter-out $(ALREADY_TESTED),$(OTHER_PACKAGES))
+	@$(if $(AFTER_TEST),$(GO) build -o '$(REPEAT)' ./internal/test/short/repeat)
+	@$(LAZY_GC) $(FULL_TEST) -p 3 -parallel 4 -skip TestGoAPICompatibility $(if $(AFTER_TEST),$(EXEC_REPEAT)) \
+	  $(filter-out $(ALREADY_TESTED),$(OTHER_PACKAGES))
 
 test-e2e: ## Part of test-all: the end-to-end suites
 	@$(FULL_TEST) -p 2 -parallel 4 $(E2E_SUITES)

@@ -4,7 +4,8 @@
 //   - the full tier, "make test-all", passes the build tag full;
 //   - the soak tier, "make soak", passes that tag and sets ECP_SOAK.
 //
-// Plain go test uses the counts of the full tier.
+// Plain go test uses the counts of the full tier. Call this package only from test files: the command
+// in the directory repeat reads them to find the tests that CI must run in both tiers.
 package short
 
 import (
