@@ -12,8 +12,10 @@ import (
 	"testing"
 
 	"github.com/grafana/grafana-foundation-sdk/go/cog"
-	"github.com/grafana/grafana-foundation-sdk/go/cog/plugins"
 	grafana "github.com/grafana/grafana-foundation-sdk/go/dashboard"
+	promquery "github.com/grafana/grafana-foundation-sdk/go/prometheus"
+	"github.com/grafana/grafana-foundation-sdk/go/stat"
+	"github.com/grafana/grafana-foundation-sdk/go/timeseries"
 )
 
 type dashboard struct {
@@ -25,10 +27,11 @@ type dashboard struct {
 }
 
 type panel struct {
-	ID      int
-	Title   string
-	GridPos struct{ X, Y, W, H int }
-	Targets []struct{ Expr, RefID string }
+	ID          int
+	Title, Type string
+	Datasource  struct{ Type string }
+	GridPos     struct{ X, Y, W, H int }
+	Targets     []struct{ Expr, RefID string }
 }
 
 // dashboards returns the dashboards of all files, by file name.
@@ -86,10 +89,29 @@ func TestDashboardsAreWhole(t *testing.T) {
 	}
 }
 
+// registerPlugins registers only the plugins that the dashboards use, because the others are slow to
+// compile. Grafana's types accept any options for an unknown plugin, so a missing one fails the test.
+func registerPlugins(t *testing.T) {
+	t.Helper()
+	plugins, queries := cog.NewRuntime(), promquery.VariantConfig()
+	plugins.RegisterPanelcfgVariant(stat.VariantConfig())
+	plugins.RegisterPanelcfgVariant(timeseries.VariantConfig())
+	plugins.RegisterDataqueryVariant(queries)
+	for name, d := range dashboards(t) {
+		for _, p := range d.Panels {
+			_, known := plugins.ConfigForPanelcfgVariant(p.Type)
+			if !known || p.Datasource.Type != queries.Identifier {
+				t.Errorf("%s: %s is a %q panel with a %q data source: add the missing plugin to registerPlugins",
+					name, p.Title, p.Type, p.Datasource.Type)
+			}
+		}
+	}
+}
+
 // TestDashboardsAreGrafanas: Grafana's own types accept the dashboards with all
 // options of panels and queries. No field is unknown, and none is missing.
 func TestDashboardsAreGrafanas(t *testing.T) {
-	plugins.RegisterDefaultPlugins()
+	registerPlugins(t)
 	strictly := func(raw []byte) error {
 		var d grafana.Dashboard //nolint:staticcheck // the schema of files that every Grafana takes
 		err := d.UnmarshalJSONStrict(raw)
