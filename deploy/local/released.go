@@ -17,6 +17,12 @@ import (
 // and ecpctl. It builds them once from the Git history and keeps them in the user's cache
 // directory.
 func Released(ctx context.Context, commit string) (string, error) {
+	return ReleasedPrograms(ctx, commit)
+}
+
+// ReleasedPrograms is like [Released], but builds only the named programs, such as ecpctl. Without
+// names, it builds all. The directory can hold other programs too.
+func ReleasedPrograms(ctx context.Context, commit string, programs ...string) (string, error) {
 	root, ok := checkout.Root()
 	if !ok {
 		return "", errors.New("earlier versions are built in a checkout only")
@@ -33,6 +39,11 @@ func Released(ctx context.Context, commit string) (string, error) {
 	if _, err := os.Stat(home); err == nil {
 		return home, nil
 	}
+	// A selection has its own directory, because every checkout expects all programs in the plain one.
+	home = strings.Join(append([]string{home}, programs...), "+")
+	if _, err := os.Stat(home); err == nil {
+		return home, nil
+	}
 	if err := os.MkdirAll(all, 0o755); err != nil {
 		return "", err
 	}
@@ -46,14 +57,14 @@ func Released(ctx context.Context, commit string) (string, error) {
 	if _, err := os.Stat(home); err == nil {
 		return home, nil
 	}
-	if err := buildReleased(ctx, root, full, home); err != nil {
+	if err := buildReleased(ctx, root, full, home, programs); err != nil {
 		return "", fmt.Errorf("build commit %s: %w", commit, err)
 	}
 	return home, nil
 }
 
 // buildReleased creates home only when all commands are there.
-func buildReleased(ctx context.Context, root, commit, home string) error {
+func buildReleased(ctx context.Context, root, commit, home string, programs []string) error {
 	source, err := os.MkdirTemp(filepath.Dir(home), ".build-")
 	if err != nil {
 		return err
@@ -62,9 +73,12 @@ func buildReleased(ctx context.Context, root, commit, home string) error {
 	archive, bin := filepath.Join(source, "source.tar"), filepath.Join(source, "bin")
 	const here = "github.com/org/envoy-control-plane/cmd/build" // earlier versions have it in the commands
 	names := fmt.Sprintf("-X main.version=%[1]s -X main.commit=%[2]s -X %[3]s.version=%[1]s -X %[3]s.commit=%[2]s", commit[:7], commit, here)
-	commands := []string{"./cmd/envoy-control-plane", "./cmd/ecpctl"}
-	if _, err := output(ctx, "git", "-C", root, "cat-file", "-e", commit+":cmd/ecp-agent"); err == nil && runtime.GOOS == "linux" {
-		commands = append(commands, "./cmd/ecp-agent")
+	if len(programs) == 0 {
+		programs = shippedPrograms(ctx, root, commit)
+	}
+	var commands []string
+	for _, program := range programs {
+		commands = append(commands, "./cmd/"+program)
 	}
 	for _, c := range [][]string{
 		{"git", "-C", root, "archive", "--output", archive, commit},
@@ -79,6 +93,16 @@ func buildReleased(ctx context.Context, root, commit, home string) error {
 		}
 	}
 	return os.Rename(bin, home)
+}
+
+// shippedPrograms returns the names of the programs that a commit has for this system.
+func shippedPrograms(ctx context.Context, root, commit string) []string {
+	programs := []string{"envoy-control-plane", "ecpctl"}
+	_, err := output(ctx, "git", "-C", root, "cat-file", "-e", commit+":cmd/ecp-agent")
+	if err == nil && runtime.GOOS == "linux" {
+		programs = append(programs, "ecp-agent")
+	}
+	return programs
 }
 
 // output runs a program and returns what it prints, without the last line break.

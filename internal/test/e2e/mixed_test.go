@@ -14,7 +14,7 @@ import (
 
 func releasedBin(t *testing.T, commit string) string {
 	t.Helper()
-	bin, err := local.Released(t.Context(), commit)
+	bin, err := local.ReleasedPrograms(t.Context(), commit, releases.Programs(commit)...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -81,10 +81,7 @@ func TestUpgrade(t *testing.T) {
 }
 
 func upgrade(t *testing.T, from string, withSite bool) {
-	dir, err := local.Released(t.Context(), from)
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir := releasedBin(t, from)
 	key := filepath.Join(t.TempDir(), "secrets.key")
 	if err := os.WriteFile(key, []byte(base64.StdEncoding.EncodeToString(make([]byte, 32))), 0o600); err != nil {
 		t.Fatal(err)

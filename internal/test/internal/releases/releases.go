@@ -19,3 +19,16 @@ const (
 func Pinned() []string {
 	return []string{Oldest, Baseline, BeforeDocuments, BeforeSites}
 }
+
+// Programs returns the programs of a release that the tests run, as arguments of local.ReleasedPrograms.
+// It returns nil if they run all.
+func Programs(commit string) []string {
+	switch commit {
+	case Oldest, Baseline, BeforeSites:
+		return nil
+	case BeforeDocuments:
+		return []string{"ecpctl"}
+	default:
+		return []string{"envoy-control-plane", "ecpctl"}
+	}
+}

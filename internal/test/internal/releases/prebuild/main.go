@@ -25,7 +25,7 @@ func main() {
 
 func build(ctx context.Context, commits []string) error {
 	for _, commit := range commits {
-		dir, err := local.Released(ctx, commit)
+		dir, err := local.ReleasedPrograms(ctx, commit, releases.Programs(commit)...)
 		if err != nil {
 			return err
 		}
