@@ -126,7 +126,8 @@ without  = $(filter-out $(1:%=./%) $(1:%=./%/%),$(2))
 # in the detector, which crashes if two of them fire on different threads (golang/go#78156). The
 # detector looks for missing synchronization, so it finds races without parallelism too.
 RACE_PACKAGES := ./archive/... ./cluster/... ./xds/...
-RACE_TEST      = ECP_RACE=1 CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(LAZY_GC) $(TEST) -race -cpu 1
+RACE_BUILD     = CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(LAZY_GC)
+RACE_TEST      = ECP_RACE=1 $(RACE_BUILD) $(TEST) -race -cpu 1
 
 # These targets build first, so the test packages need not (see local.Binaries).
 test flakes ingress-nginx-record: export ECP_BUILT := 1
@@ -216,7 +217,9 @@ test-all: ## Run all packages with the build tag full, and the race pass; instal
 test-long: ## Run test-all without test-race and api-check
 	@$(MAKE) $(EACH) coverage $(FULL_STEPS)
 
-$(FULL_STEPS): build test-tools
+# The parts that run no earlier release need not wait for those to be built.
+$(FULL_STEPS): build downloads compiled-tools
+test-e2e test-controller: releases
 
 # make api-check runs the skipped test.
 test-packages: ## Part of test-all: the packages that belong to no other part
@@ -252,6 +255,16 @@ conformance-quick: ## Run a few conformance tests of each profile
 QUICK_TESTS := BackendTLSPolicy GatewayInfrastructureMetadata GatewayModifyListeners GatewayStaticAddresses \
   GRPCExactMethodMatching HTTPRouteHTTPSListener HTTPRouteReferenceGrant HTTPRouteRequestMirror HTTPRouteServiceTypes \
   ListenerSetHTTPRouting TCPRouteParentRefAttachAll TLSRouteSimpleSameNamespace UDPRoute
+
+# This fills Go's build cache for the last steps of .ci/run. Unlike go test -c, it links nothing.
+COMPILE = $(GO) list -export >/dev/null
+
+.PHONY: precompile
+precompile: $(COMPILER)
+	@$(RACE_BUILD) $(COMPILE) -race -test $(RACE_PACKAGES) ./fsm
+	@$(LAZY_GC) $(COMPILE) $(FULL) -test $(CONTROLLER_SUITE) $(FAULT_SUITES)
+	@cd $(CONFORMANCE) && $(LAZY_GC) $(COMPILE) -test .
+	@cd $(CONFORMANCE) && $(LAZY_GC) $(COMPILE) sigs.k8s.io/gateway-api/conformance/echo-basic
 
 .PHONY: simulate
 simulate: ## Run SCHEDULES=1000 random fault schedules against simulated clusters and rollouts

@@ -173,10 +173,18 @@ caddy: $(CADDY) ## Install Caddy, a baseline for benchmarks, and print its path
 releases: ## Build the earlier releases that the long tests run and print their directories; needs the git history
 	@$(LAZY_GC) $(GO) run ./internal/test/internal/releases/prebuild $(lastword $(shell cat deploy/released/releases.txt))
 
-.PHONY: tools test-tools
-tools: $(GOLANGCI_LINT) $(BUF) $(ESBUILD) $(ACTIONLINT) $(HADOLINT) $(KUBECTL_VALIDATE) $(KUBE_SCORE) test-tools ## Install the tools that .ci/run needs
+.PHONY: tools test-tools downloads compiled-tools
+tools: test-tools $(GOLANGCI_LINT) $(ACTIONLINT) $(KUBECTL_VALIDATE) $(KUBE_SCORE) ## Install the tools that .ci/run needs
 
-test-tools: envoys releases $(GOTESTSUM) $(OIDC_PROVIDER)/node_modules/.package-lock.json $(CONSOLE_LIBRARIES) $(VERSITYGW) $(PEBBLE)/pebble $(STEP_CA) $(SERVERS)/consul $(OAUTH2_PROXY) $(HELM) $(GENERATORS) $(GRPCIO)/grpc $(DEFINITIONS) $(POLICY_CRDS) $(NEXT_CRDS)
+test-tools: downloads compiled-tools releases
+
+# .ci/run installs these groups while tests run. Two makes must never install the same tool at once, so
+# a tool that make test or make generate needs belongs in downloads, which finishes before they start.
+downloads: envoys $(BUF) $(ESBUILD) $(HADOLINT) $(COMPILER) $(CONSOLE_LIBRARIES) $(OIDC_PROVIDER)/node_modules/.package-lock.json \
+  $(SERVERS)/consul $(OAUTH2_PROXY) $(HELM) $(filter-out $(OAPI_CODEGEN),$(GENERATORS)) $(GRPCIO)/grpc \
+  $(DEFINITIONS) $(POLICY_CRDS) $(NEXT_CRDS) $(GOTESTSUM)
+
+compiled-tools: $(VERSITYGW) $(PEBBLE)/pebble $(STEP_CA) $(OAPI_CODEGEN)
 
 $(CONSOLE_LIBRARIES): api/console/package-lock.json | $(NODE)
 	@npm ci --prefix api/console --silent
