@@ -37,6 +37,12 @@ jobs:
         with:
           fetch-depth: 0
       - uses: ./.github/actions/setup
+      # The Test workflow saves these tools. Each is stored under its version, so the newest cache fits.
+      - uses: actions/cache/restore@v4
+        with:
+          path: ~/.cache/envoy-control-plane
+          key: tools-full-
+          restore-keys: tools-full-
       - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true .ci/run ${{ matrix.part }}
 
   # This part needs the nginx modules of Debian 12, and creates namespaces.

@@ -35,15 +35,19 @@ jobs:
           # The compatibility and upgrade tests read earlier releases.
           fetch-depth: 0
       - uses: ./.github/actions/setup
-      - if: ${{ !matrix.root }}
-        uses: actions/cache@v4
+      - uses: actions/cache@v4
         with:
           path: ~/.cache/envoy-control-plane
-          key: tools-${{ matrix.group }}-${{ hashFiles('deploy/local/tools.mk', 'deploy/local/*.txt', 'deploy/local/*/package-lock.json') }}
+          key: >-
+            tools-${{ matrix.group }}-${{ hashFiles('deploy/local/tools.mk', 'deploy/local/*.txt',
+            'deploy/local/*/package-lock.json', 'deploy/released/releases.txt', 'internal/test/internal/releases/*.go') }}
       - if: ${{ !matrix.root }}
         run: .ci/run ${{ matrix.group }}
       - if: ${{ matrix.root }}
         run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true .ci/run ${{ matrix.group }}
+      # The caches are saved as the runner's user, who cannot read all of root's files.
+      - if: ${{ matrix.root }}
+        run: sudo chown -R "$(id -u):$(id -g)" ~/.cache
 
   vulnerabilities:
     runs-on: ubuntu-24.04
