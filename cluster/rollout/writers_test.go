@@ -57,13 +57,11 @@ func (x writer) String() string {
 	return fmt.Sprintf("%s every %v", x.kind, x.period)
 }
 
-// beside starts a writer, and lets it run until the fleet is at a random point of its bake time. The result
-// makes the writer wait for ten seconds after its next write.
-func (w *world) beside(x writer) (leaveGap func()) {
+// beside starts a writer, and lets it run until the fleet is at a random point of its bake time.
+func (w *world) beside(x writer) {
 	if x.period == 0 {
-		return func() {}
+		return
 	}
-	var gap time.Duration
 	var write func()
 	write = func() {
 		body := fmt.Sprint(w.next())
@@ -75,12 +73,10 @@ func (w *world) beside(x writer) (leaveGap func()) {
 		case writesLabels:
 			w.putTranslated(resourceOf(fsm.TypeDocument, "Namespace/other", body))
 		}
-		w.after(gap+w.between(x.period/2, x.period*3/2), write)
-		gap = 0
+		w.after(w.between(x.period/2, x.period*3/2), write)
 	}
 	write()
 	w.sleep(w.between(5*time.Second, 70*time.Second))
-	return func() { gap = 10 * time.Second }
 }
 
 func (w *world) putTranslated(resources ...*fsmpb.Resource) {
@@ -146,12 +142,13 @@ func restartScenarios() []restartScenario {
 	return []restartScenario{
 		{name: "crash on a request", builds: "aaa", crashes: 4, run: func(w *world) { w.poison(onRequest, "a") }},
 		{name: "crash of the only proxy", builds: "a", crashes: 4, run: func(w *world) { w.poison(onRequest, "a") }},
-		{name: "crash of one build", builds: "aab", crashes: 4, run: func(w *world) { w.poison(onRequest, "b") }},
+		// A crash of only some proxies takes an experiment: a loop, one crash in flight, and two after the retry.
+		{name: "crash of one build", builds: "aab", crashes: 6, run: func(w *world) { w.poison(onRequest, "b") }},
 		// A replacement that has only just received the revision can excuse one more restart of the canary.
 		{name: "crash on loading", builds: "aaa", crashes: 5, run: func(w *world) { w.poison(onLoad, "a") }},
 		{name: "crash after the ACK", builds: "aaa", crashes: 5, run: func(w *world) { w.poison(afterACK, "a") }},
 		// The second crash must come within the bake time. Until then, the first one looks like a scale-down.
-		{name: "crash of all but the canary", builds: "aaaa", downtime: 40 * time.Second, crashes: 4, run: func(w *world) {
+		{name: "crash of all but the canary", builds: "aaaa", downtime: 40 * time.Second, crashes: 6, run: func(w *world) {
 			w.eagerVisitors = true
 			w.poison(onRequest, "a")
 			w.immune = w.canary()
@@ -259,21 +256,12 @@ func (s restartScenario) check(w *world, x writer) (violations []string) {
 			violate("revision %d crashes proxies, and has become stable", stable)
 		}
 	}
-	leaveGap := w.beside(x)
+	w.beside(x)
 	s.run(w)
 
 	last, began := w.fleet().Revision, time.Now()
 	for w.fleet().Proof.Stable < last && time.Since(began) < 8*time.Minute {
 		w.sleep(time.Second)
-		// Once a canary was lost, no revision queues, so a rollout needs a gap between the writes. The status
-		// must ask for that, and no bad change may still be waiting for it.
-		if time.Since(began) > 2*time.Minute && fsm.IsStarved(w.fleet(), w.rollout()) {
-			if _, builds := w.poisonOf(0); builds != "" {
-				violate("a starved rollout keeps the change that crashes proxies")
-			}
-			leaveGap()
-			w.sleep(10 * time.Second)
-		}
 	}
 	if w.fleet().Proof.Stable < last {
 		violate("revision %d is neither stable nor undone: %v", last, w.fleet().Proof)

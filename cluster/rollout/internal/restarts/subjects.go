@@ -1,0 +1,198 @@
+package restarts
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// reviewSubjects forgets the subjects that need no role any more, and judges the restarts of the others.
+// Those of retried proxies are left to judgeLoops.
+func (j *Judgement) reviewSubjects() {
+	for _, s := range j.subjects() {
+		switch p := j.proxy(s); {
+		case p == nil || j.isOver(s, p):
+			j.forget(s.Proxy)
+		case s.Role == held:
+			j.reviewHeld(s, p)
+		case s.Role == released:
+			j.reviewReleased(s, p)
+		case s.Role == unexplained:
+			j.reviewUnexplained(s, p)
+		}
+	}
+}
+
+// isOver reports whether a subject's role has lost its purpose.
+func (j *Judgement) isOver(s *subject, p *fsmpb.Proxy) bool {
+	switch {
+	case isIgnored(s):
+		// A fleet in which all proxies are ignored would have no protection against bad changes.
+		isAlone := j.lastPresent < j.now.UnixNano() && j.reached(j.lastPresent, returnTime)
+		return isAlone || j.reached(fsm.StartedAt(p), max(excuseTime, heldWindows*time.Duration(s.Window)))
+	case s.Role == cleared:
+		wasEvidence := func(x *fsmpb.Restart) bool { return x.At <= s.Since && x.Revision > j.f.Proof.Stable }
+		return !slices.ContainsFunc(p.RecentRestarts, wasEvidence)
+	default:
+		return !j.isUnproven(s.LastAccused)
+	}
+}
+
+// reviewHeld ends the hold of a proxy that keeps restarting with the baseline.
+func (j *Judgement) reviewHeld(s *subject, p *fsmpb.Proxy) {
+	baseline := fsm.Baseline(j.f)
+	if countRestarts(p, s.Since, 1, baseline) < controlRestarts {
+		return
+	}
+	if baseline < s.FirstAccused || looksSick(s) {
+		j.assign(s, excused)
+		return
+	}
+	// The first restart may have been a planned one, so the suspects extend to the last before the hold.
+	lastSuspect := s.LastAccused
+	for _, x := range p.RecentRestarts {
+		if x.At <= s.Since {
+			lastSuspect = max(lastSuspect, x.Revision)
+		}
+	}
+	j.assign(s, unexplained).LastAccused = min(lastSuspect, baseline)
+}
+
+// reviewReleased holds a proxy again if the write that has released it was no fix.
+func (j *Judgement) reviewReleased(s *subject, p *fsmpb.Proxy) {
+	if countRestarts(p, s.Since, s.ReleasedBy, math.MaxUint64) == 0 {
+		return
+	}
+	again := j.assign(s, held)
+	again.ReleasedBy = 0
+	again.Relapses++
+	again.IgnoresNow = again.Relapses >= maxRelapses
+}
+
+// reviewUnexplained ends the suspicion after an undo: either the proxy has recovered, or it restarts
+// although all suspects are undone.
+func (j *Judgement) reviewUnexplained(s *subject, p *fsmpb.Proxy) {
+	undo, isComplete := j.undoOf(s)
+	switch {
+	case undo == nil:
+	case isComplete && countRestarts(p, s.Since, undo.Revision, math.MaxUint64) >= controlRestarts:
+		j.assign(s, excused)
+	case len(p.Streams) > 0 && j.reached(max(undo.At, fsm.StartedAt(p)), time.Duration(s.Window)):
+		j.assign(s, cleared)
+	}
+}
+
+// undoOf returns the newest delivered revision that has undone some of a subject's accused revisions, or
+// nil. isComplete means that all of them are undone.
+func (j *Judgement) undoOf(s *subject) (undo *fsmpb.Revision, isComplete bool) {
+	var ranges []*fsmpb.Undo_Range
+	for r := range j.st.Revisions(j.f.Tenant, j.f.Name, 0) {
+		if r.Info.Revision <= s.FirstAccused {
+			break
+		}
+		for _, x := range r.Info.Undo.GetRevisions() {
+			overlaps := x.First <= s.LastAccused && x.Last >= s.FirstAccused
+			if overlaps && r.Info.Revision <= j.f.Proof.Spread {
+				undo = cmp.Or(undo, r.Info)
+				ranges = append(ranges, x)
+			}
+		}
+	}
+	slices.SortFunc(ranges, func(a, b *fsmpb.Undo_Range) int { return cmp.Compare(a.First, b.First) })
+	remaining := s.FirstAccused
+	for _, x := range ranges {
+		if x.First <= remaining {
+			remaining = max(remaining, x.Last+1)
+		}
+	}
+	return undo, remaining > s.LastAccused
+}
+
+// judgeUptimes retries the held proxies that have stayed up, and clears the retried and released ones.
+func (j *Judgement) judgeUptimes() {
+	var due []*subject
+	for _, s := range j.subjects() {
+		if isTested(s) && j.hasStayedUp(s) {
+			due = append(due, s)
+		}
+	}
+	// The proxy that can give a result soonest is retried first.
+	slices.SortStableFunc(due, func(a, b *subject) int {
+		return cmp.Or(cmp.Compare(a.RequiredRestarts, b.RequiredRestarts), cmp.Compare(a.Window, b.Window))
+	})
+	for _, s := range due {
+		switch {
+		case len(j.Staying) == maxConfirmed:
+			return
+		case s.Role != held:
+			j.assign(s, cleared)
+		case j.mayRetry(s):
+			j.retry(s)
+		default:
+			continue
+		}
+		j.Staying = append(j.Staying, s.Proxy)
+		if s.Role != retried && j.f.Proof.Spread > j.f.Proof.Baking {
+			j.requestRebake(s, j.now.UnixNano()) // the proxy may stay up only because of a newer fix
+		}
+	}
+}
+
+// hasStayedUp reports whether a tested proxy has been up for as long as its role requires.
+func (j *Judgement) hasStayedUp(s *subject) bool {
+	p := j.proxy(s)
+	if len(p.Streams) == 0 {
+		return false
+	}
+	since := max(s.Since, fsm.StartedAt(p))
+	required := time.Duration(s.Window)
+	if s.Role == held {
+		required *= heldWindows
+	}
+	if s.Role == released {
+		if j.f.Proof.Spread < s.ReleasedBy {
+			return false
+		}
+		r, _ := j.st.Rollout(j.f.Tenant, j.f.Name, s.ReleasedBy)
+		since = max(since, r.GetSpreadAt())
+	}
+	// A new stream may belong to a process whose restart is not reported yet.
+	return j.reached(since, required) && j.reached(connectedAt(p), startTime)
+}
+
+// mayRetry reports whether a held proxy may get the accused changes again. They may crash it, so one proxy
+// goes first. The others follow when it is cleared, or one more after each window.
+func (j *Judgement) mayRetry(s *subject) bool {
+	if j.hasFailed(s.LastAccused) {
+		return false
+	}
+	isPioneerDue := true
+	for _, other := range j.subjects() {
+		if other.Role == cleared && other.Since > s.Since {
+			return true
+		}
+		switch current := j.subject(other.Proxy); {
+		case current.Role != retried:
+		case current.Since == 0 || !j.reached(current.Since, time.Duration(current.Window)):
+			isPioneerDue = false
+		}
+	}
+	return isPioneerDue
+}
+
+// retry gives a held proxy the accused changes again. The more proxies of a fleet are sick, the more
+// likely this one is sick too, and has stayed up by chance.
+func (j *Judgement) retry(s *subject) {
+	const maxExtra = 2
+	extra := uint32(0)
+	for _, other := range j.subjects() {
+		if other.Role == excused {
+			extra = min(extra+1, maxExtra)
+		}
+	}
+	j.assign(s, retried).RequiredRestarts = min(s.RequiredRestarts+extra, maxRetryRestarts)
+}
