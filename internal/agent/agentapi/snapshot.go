@@ -14,7 +14,7 @@ import (
 // resources, so a node can encode them once and still send its current index with each response.
 const snapshotMagic = "ecpsnapshot1"
 
-// SnapshotInfo identifies a snapshot: a fleet's stable revision, or a newer one with new access rules,
+// SnapshotInfo identifies a snapshot: a fleet's baseline, or a newer revision with new access rules,
 // with the endpoints and secrets that it references.
 type SnapshotInfo struct {
 	Tenant   string `json:"tenant"`

@@ -41,15 +41,18 @@ func (s *Server) snapshot(_ context.Context, c caller, _ *request) (*response, e
 
 type fleetKey struct {
 	tenant, fleet string
-	// unstable is the snapshot's revision, or 0 for whichever is stable.
-	unstable uint64
+	// assigned is the snapshot's revision, or 0 for the fleet's current baseline.
+	assigned uint64
 }
 
 // number returns the snapshot's revision, or 0 if there is none. Delivery.First is not used, because it
 // falls back to a revision that no proxy has accepted.
 func (k fleetKey) number(st *fsm.State) uint64 {
 	fleet, _ := st.Fleet(k.tenant, k.fleet)
-	return cmp.Or(k.unstable, fleet.GetProof().GetStable())
+	if st.FeatureLevel() < fsm.LevelExperiments {
+		return cmp.Or(k.assigned, fleet.GetProof().GetStable())
+	}
+	return cmp.Or(k.assigned, fsm.Baseline(fleet))
 }
 
 // snapshots caches the snapshots of the fleets whose agents use this node.
@@ -60,16 +63,16 @@ type snapshots struct {
 	fleets map[fleetKey]*fleetSnapshot
 }
 
-// forAgent selects the stable revision, unless the agent's proxy is assigned one with new access rules.
+// forAgent selects the baseline, unless the agent's proxy is assigned a revision with new access rules.
 func (s *snapshots) forAgent(st *fsm.State, a *fsmpb.Agent) *fleetSnapshot {
 	key := fleetKey{tenant: a.GetTenant(), fleet: a.GetFleet()}
 	f := s.of(key)
 	proxy, _ := st.Proxy(key.tenant, a.GetId())
 	n := st.Delivery(key.tenant, key.fleet).RevisionFor(a.GetId(), fsm.Place(key.tenant, key.fleet, a.GetId()), proxy)
 	assigned, _ := st.Revision(key.tenant, key.fleet, n)
-	if stable := key.number(st); stable != 0 && n != 0 {
-		if fallback, _ := st.Revision(key.tenant, key.fleet, stable); f.fallbacks.HasNewAccessRules(assigned, fallback) {
-			key.unstable = n
+	if baseline := key.number(st); baseline != 0 && n != 0 {
+		if fallback, _ := st.Revision(key.tenant, key.fleet, baseline); f.fallbacks.HasNewAccessRules(assigned, fallback) {
+			key.assigned = n
 			return s.of(key)
 		}
 	}

@@ -191,6 +191,30 @@ func (n *node) compareWithXDS(t *testing.T, c *agentapi.Client) {
 	}
 }
 
+func TestSnapshotHasADeliveredProtection(t *testing.T) {
+	for level, want := range map[uint32]uint64{fsm.LevelSpans: 1, fsm.LevelExperiments: 2} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			n := startNodeAt(t, level)
+			c := n.newFleet()
+			n.stabilize("edge")
+			n.configure("edge", "protected")
+			r, _ := n.State().Rollout("default", "edge", 2)
+			for step := range r.Steps {
+				n.do(&fsmpb.Command{Op: &fsmpb.Command_StepRollouts{StepRollouts: &fsmpb.StepRollouts{Verdicts: []*fsmpb.RolloutVerdict{{
+					Tenant: "default", Fleet: "edge", To: 2, Step: uint32(step), Action: fsmpb.RolloutVerdict_ADVANCE, Protects: true,
+				}}}}})
+			}
+			n.configure("edge", "unproven")
+			info, _ := download(t, c)
+			offer := must(c.Sync(t.Context(), agentapi.SyncRequest{}))
+			if info.Revision != want || offer.Snapshot.Revision != want || offer.StableRevision != 1 {
+				t.Errorf("downloaded revision %d, offered %d, stable %d; want %d, %[4]d and 1",
+					info.Revision, offer.Snapshot.Revision, offer.StableRevision, want)
+			}
+		})
+	}
+}
+
 func TestSnapshotIsEncodedOncePerChange(t *testing.T) {
 	n := startNode(t)
 	c := n.newFleet()
