@@ -12,6 +12,10 @@ func IsBakingAccessRules(st *fsm.State, f *fsmpb.Fleet) bool {
 	if proof.GetStable() == 0 || proof.GetSpread() <= proof.GetStable() {
 		return false
 	}
+	// The comparison below sees only documents, whereas the baseline also follows raw resources.
+	if st.FeatureLevel() >= fsm.LevelExperiments && fsm.Baseline(f) > proof.GetStable() {
+		return true
+	}
 	complete, _ := st.Revision(f.GetTenant(), f.GetName(), proof.GetSpread())
 	stable, _ := st.Revision(f.GetTenant(), f.GetName(), proof.GetStable())
 	return new(Fallbacks).HasNewAccessRules(complete, stable)
