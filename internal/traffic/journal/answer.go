@@ -111,7 +111,7 @@ func countProxies(st *fsm.State, key fleetKey, s selection, reporters []reporter
 	// Canaries without visitors, such as standby machines, say nothing about the other proxies.
 	representative := d.Since() == 0
 	for _, r := range reporters {
-		if s.has(revisionOf(st, d, key, r.proxy)) {
+		if revision, held := revisionOf(st, d, key, r.proxy); s.has(revision) && !held {
 			out.Proxies++
 			representative = representative || r.succeeded
 			if r.waiting {

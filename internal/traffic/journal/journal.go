@@ -4,6 +4,7 @@
 // Neither statistics nor log entries carry a revision, and a route's name can denote another rule in
 // the next revision. So the journal notes which revision the state assigns to a proxy whenever data
 // arrives. The proxy may not have ACKed that revision yet; a query's maximum age excludes that time.
+// A held proxy keeps restarting, so its requests are no evidence about any revision.
 //
 // The goroutines of metrics and log streams write, and those of queries read.
 package journal
@@ -158,6 +159,7 @@ type Source struct {
 	Tenant, Fleet, Proxy string
 
 	revision  uint64 // when the latest report arrived
+	held      bool   // likewise
 	period    *period
 	succeeded time.Time
 }
@@ -173,15 +175,17 @@ type Message struct {
 
 // Report records a message, and keeps no reference to its slice.
 func (s *Source) Report(m Message, now time.Time) {
-	s.write(len(m.Counts) > 0, now, func(f *fleet, revision uint64) {
-		before := s.revision
+	s.write(len(m.Counts) > 0, now, func(f *fleet, revision uint64, held bool) {
+		before, wasHeld := s.revision, s.held
 		if !m.Continued {
 			s.revision, s.period = revision, nil
+			s.held = held
 		}
 		if f == nil {
 			return
 		}
-		if !m.Continued && m.Interval > 0 && min(before, revision) > 0 {
+		isEvidence := min(before, revision) > 0 && !wasHeld && !held
+		if !m.Continued && m.Interval > 0 && isEvidence {
 			s.period = f.extend(periodKey{first: min(before, revision), last: max(before, revision)}, now.Add(-m.Interval), now)
 			s.period.proxySeconds += m.Interval.Seconds()
 		}
@@ -198,8 +202,8 @@ func (s *Source) Report(m Message, now time.Time) {
 
 // Log records log entries. It may modify the slice, but keeps no reference to it.
 func (s *Source) Log(counts []Count, now time.Time) {
-	s.write(len(counts) > 0, now, func(f *fleet, revision uint64) {
-		if len(counts) > 0 && revision > 0 {
+	s.write(len(counts) > 0, now, func(f *fleet, revision uint64, held bool) {
+		if len(counts) > 0 && revision > 0 && !held {
 			s.markInherited(counts, revision, now)
 			f.add(f.extend(periodKey{first: revision, last: revision, logged: true}, now.Add(-flushInterval), now), counts)
 		}
@@ -218,22 +222,23 @@ func (s *Source) markInherited(counts []Count, revision uint64, now time.Time) {
 	}
 }
 
-// write calls do with the proxy's revision and its fleet, which is nil if it has no requests.
-func (s *Source) write(hasRequests bool, now time.Time, do func(f *fleet, revision uint64)) {
+// write calls do with the proxy's fleet, which is nil if it has no requests, with the proxy's revision,
+// and with whether the proxy is held.
+func (s *Source) write(hasRequests bool, now time.Time, do func(f *fleet, revision uint64, held bool)) {
 	j := s.Journal
 	if j == nil {
 		return
 	}
 	st := j.state()
 	key := keyOf(st, s.Tenant, s.Fleet)
-	revision := revisionOf(st, st.Delivery(s.Tenant, s.Fleet), key, s.Proxy)
+	revision, held := revisionOf(st, st.Delivery(s.Tenant, s.Fleet), key, s.Proxy)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.sweep(now)
 	f := j.fleets[key]
 	switch {
 	case f == nil && !hasRequests:
-		do(nil, revision)
+		do(nil, revision, held)
 		return
 	case f == nil:
 		f = &fleet{proxies: map[string]latestReport{}, active: now}
@@ -242,7 +247,7 @@ func (s *Source) write(hasRequests bool, now time.Time, do func(f *fleet, revisi
 		f.active = now
 	}
 	before, others := f.entries, j.entries-f.entries
-	do(f, revision)
+	do(f, revision, held)
 	for f.entries > max(j.limit-others, before, reservedEntries) {
 		f.dropOldest()
 	}
@@ -254,22 +259,24 @@ func keyOf(st *fsm.State, tenant, name string) fleetKey {
 	return fleetKey{tenant, name, f.GetCreatedIndex()}
 }
 
-// revisionOf returns a proxy's assigned revision, or 0 if the proxy cannot be running it.
-func revisionOf(st *fsm.State, d fsm.Delivery, key fleetKey, proxy string) uint64 {
+// revisionOf returns a proxy's assigned revision, or 0 if the proxy cannot be running it, and
+// whether the proxy is held on that revision.
+func revisionOf(st *fsm.State, d fsm.Delivery, key fleetKey, proxy string) (revision uint64, held bool) {
 	p, ok := st.Proxy(key.tenant, proxy)
 	if !ok || p.Fleet != key.fleet || len(p.Streams) == 0 {
-		return 0
+		return 0, false
 	}
-	assigned := d.RevisionFor(proxy, fsm.Place(key.tenant, key.fleet, proxy), p)
+	place := fsm.Place(key.tenant, key.fleet, proxy)
+	assigned := d.RevisionFor(proxy, place, p)
 	// Rollouts continue beside rejected secrets and endpoints, and beside an earlier revision's rejection.
 	ofRevision := func(r *fsmpb.Rejection) bool {
 		isLive := r.TypeUrl == fsm.TypeSecret || r.TypeUrl == fsm.TypeEndpoints
 		return !isLive && (r.Revision == 0 || r.Revision >= assigned)
 	}
 	if slices.ContainsFunc(p.Rejections, ofRevision) {
-		return 0
+		return 0, false
 	}
-	return assigned
+	return assigned, d.IsHeld(proxy, place, p)
 }
 
 // extend returns the period for some data, and makes it cover their time.

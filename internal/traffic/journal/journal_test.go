@@ -18,21 +18,26 @@ import (
 func newJournal(fleets ...string) *Journal {
 	st := fsm.New()
 	for _, name := range fleets {
-		st, _, _ = st.Apply(st.Index()+1, &fsmpb.Entry{Commands: []*fsmpb.Command{
-			{Op: &fsmpb.Command_PutTenant{PutTenant: &fsmpb.PutTenant{Name: "t"}}},
-			{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{Tenant: "t", Name: name}}},
-			{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: &fsmpb.ChangeFleet{
-				Tenant: "t", Fleet: name, Upsert: []*fsmpb.Resource{{TypeUrl: fsm.TypeRoute, Name: "x", Hash: fsm.ResourceHash(nil, nil, 0)}},
-			}}},
-			{Op: &fsmpb.Command_ReportProxies{ReportProxies: &fsmpb.ReportProxies{
-				Node: name, NodeStart: 1, Batch: 1, Reports: []*fsmpb.ProxyReport{{
-					Tenant: "t", Id: name, Stream: 1,
-					Report: &fsmpb.ProxyReport_Connected_{Connected: &fsmpb.ProxyReport_Connected{Fleet: name}},
-				}},
-			}}},
-		}})
+		st = withFleet(st, name)
 	}
 	return New(func() *fsm.State { return st }, prometheus.NewRegistry())
+}
+
+func withFleet(st *fsm.State, name string) *fsm.State {
+	st, _, _ = st.Apply(st.Index()+1, &fsmpb.Entry{Commands: []*fsmpb.Command{
+		{Op: &fsmpb.Command_PutTenant{PutTenant: &fsmpb.PutTenant{Name: "t"}}},
+		{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{Tenant: "t", Name: name}}},
+		{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: &fsmpb.ChangeFleet{
+			Tenant: "t", Fleet: name, Upsert: []*fsmpb.Resource{{TypeUrl: fsm.TypeRoute, Name: "x", Hash: fsm.ResourceHash(nil, nil, 0)}},
+		}}},
+		{Op: &fsmpb.Command_ReportProxies{ReportProxies: &fsmpb.ReportProxies{
+			Node: name, NodeStart: 1, Batch: 1, Reports: []*fsmpb.ProxyReport{{
+				Tenant: "t", Id: name, Stream: 1,
+				Report: &fsmpb.ProxyReport_Connected_{Connected: &fsmpb.ProxyReport_Connected{Fleet: name}},
+			}},
+		}}},
+	}})
+	return st
 }
 
 func report(routes int) Message {

@@ -112,5 +112,6 @@ func (s *Source) CurrentRevision() uint64 {
 		return 0
 	}
 	st := s.Journal.state()
-	return revisionOf(st, st.Delivery(s.Tenant, s.Fleet), keyOf(st, s.Tenant, s.Fleet), s.Proxy)
+	revision, _ := revisionOf(st, st.Delivery(s.Tenant, s.Fleet), keyOf(st, s.Tenant, s.Fleet), s.Proxy)
+	return revision
 }
