@@ -106,9 +106,10 @@ type FleetStatus struct {
 	Undone *Undone `json:"undone,omitempty"`
 	// Revision is the one that was asked about, or the newest.
 	Revision uint64 `json:"revision"`
-	// Proxies sum up: connected = synced + pending + rejected.
+	// Proxies sum up: connected = synced + pending + rejected + held.
 	Proxies ProxyCounts `json:"proxies"`
-	// Converged: every connected proxy is synced. Nodes may be missing, but without a wait none has timed out.
+	// Converged: every connected proxy is synced or held. Nodes may be missing, but without a wait none
+	// has timed out.
 	Converged  bool        `json:"converged"`
 	Rejections []Rejection `json:"rejections"`
 	// Pending names the first 100 pending proxies.
@@ -161,6 +162,8 @@ type ProxyCounts struct {
 	Pending      int `json:"pending"`
 	Rejected     int `json:"rejected"`
 	Disconnected int `json:"disconnected"`
+	// Held counts the connected proxies that stay on an earlier revision, because they keep restarting.
+	Held int `json:"held,omitempty"`
 }
 
 // Rejection is one proxy's NACK of a revision.

@@ -104,7 +104,7 @@ func (f *fleetCensus) take(row *fsmpb.Proxy) member {
 	m := member{row: row, revision: sync.Revision}
 	m.newest = f.newest > 0 && sync.Revision >= f.newest
 	if sync.State == fsmpb.ProxySync_SYNCED {
-		// A proxy that has just started is synced with the stable revision before it gets its own.
+		// A proxy that has just started is synced with the baseline before it gets its own.
 		m.synced = m.newest || sync.Revision >= dueOf(f.state, row)
 	}
 	return m
