@@ -10,6 +10,8 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
+// Apply judges restarts only up to LevelSpans. experiment_test.go covers the later levels.
+
 // begins is an Envoy that has just started.
 func begins(id string, stream uint64) *fsmpb.ProxyReport {
 	r := connected("default", id, stream, "edge")
@@ -42,7 +44,7 @@ func (m *rolling) restart(id string, stream uint64) {
 // tried is a fleet with a change that one proxy tries, and that proxy. Its stream has the number 2.
 func tried(t *testing.T) (m *rolling, trial string) {
 	t.Helper()
-	m = newRolling(t, 5)
+	m = rollingAt(t, fsm.LevelSpans, 5)
 	m.change("2")
 	trial = m.proxiesFor(2)[0]
 	m.restart(trial, 2) // one restart is no proof
@@ -177,7 +179,7 @@ func TestRestartDoesNotDiscardANewerRevision(t *testing.T) {
 
 func TestManyRestartsAreCountedPerRevision(t *testing.T) {
 	t.Parallel()
-	m := newRolling(t, 20)
+	m := rollingAt(t, fsm.LevelSpans, 20)
 	restart := func(proxies int, stream uint64) {
 		for n := range proxies {
 			m.restart(fmt.Sprintf("p%02d", n), stream)
@@ -216,7 +218,7 @@ func TestOfferedRevisionIsIgnoredBelowItsLevel(t *testing.T) {
 // baking returns a fleet whose revision 2 has reached all proxies and is not stable yet.
 func baking(t *testing.T, proxies int) *rolling {
 	t.Helper()
-	m := newRolling(t, proxies)
+	m := rollingAt(t, fsm.LevelSpans, proxies)
 	m.change("2")
 	m.spread()
 	return m
@@ -275,7 +277,7 @@ func TestSecondRestartRollsBack(t *testing.T) {
 
 func TestFlappingProxyIsIgnoredForTenMinutes(t *testing.T) {
 	t.Parallel()
-	m := newRolling(t, 3)
+	m := rollingAt(t, fsm.LevelSpans, 3)
 	m.change("2")
 	id := m.proxiesFor(2)[0]
 	m.spread()

@@ -3,13 +3,14 @@ package fsm_test
 import (
 	"testing"
 
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 // newBaking returns a fleet whose five proxies have revision 2, while revision 1 is stable.
-func newBaking(t *testing.T) *rolling {
+func newBaking(t *testing.T, level uint32) *rolling {
 	t.Helper()
-	m := newRolling(t, 5)
+	m := rollingAt(t, level, 5)
 	m.change("2")
 	m.advance()
 	m.advance()
@@ -52,21 +53,6 @@ func TestRestoreServesTheCompleteRevision(t *testing.T) {
 				m.t.Errorf("the fleet has the listener of revision %s, want 1", got)
 			}
 		},
-		"restarts": func(m *rolling) {
-			for stream := uint64(2); stream < 8; stream++ {
-				m.restart("p00", stream)
-			}
-			m.staysPaused()
-			m.delivers(2, 1, 5)
-
-			m.ok(control("edge", fsmpb.ControlRollout_RESUME))
-			for stream := uint64(8); stream < 14; stream++ {
-				m.restart("p00", stream)
-			}
-			if r := m.rollout(); r.State != fsmpb.Rollout_DEGRADED || r.From != 1 {
-				m.t.Errorf("want a rollback to revision 1 after the rollout was resumed, got %v", r)
-			}
-		},
 		"another restore": func(m *rolling) {
 			m.restoreComplete("e3")
 			m.delivers(2, 1, 5)
@@ -88,7 +74,7 @@ func TestRestoreServesTheCompleteRevision(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m := newBaking(t)
+			m := newBaking(t, fsm.SupportedLevel)
 			m.restoreComplete("e2")
 			m.delivers(2, 1, 5)
 			next(m)
@@ -96,9 +82,28 @@ func TestRestoreServesTheCompleteRevision(t *testing.T) {
 	}
 }
 
+func TestRestartsCountOnlyAfterARestoreIsResumed(t *testing.T) {
+	t.Parallel()
+	m := newBaking(t, fsm.LevelSpans)
+	m.restoreComplete("e2")
+	for stream := uint64(2); stream < 8; stream++ {
+		m.restart("p00", stream)
+	}
+	m.staysPaused()
+	m.delivers(2, 1, 5)
+
+	m.ok(control("edge", fsmpb.ControlRollout_RESUME))
+	for stream := uint64(8); stream < 14; stream++ {
+		m.restart("p00", stream)
+	}
+	if r := m.rollout(); r.State != fsmpb.Rollout_DEGRADED || r.From != 1 {
+		t.Errorf("want a rollback to revision 1 after the rollout was resumed, got %v", r)
+	}
+}
+
 func TestRestoreWithholdsAnIncompleteRevision(t *testing.T) {
 	t.Parallel()
-	m := newBaking(t)
+	m := newBaking(t, fsm.SupportedLevel)
 	m.change("3")
 	m.restoreComplete("e2")
 	m.delivers(2, 1, 5)

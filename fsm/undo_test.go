@@ -172,7 +172,7 @@ func TestOutcomesAcrossAnUpgrade(t *testing.T) {
 
 func TestOutcomesAfterARestore(t *testing.T) {
 	t.Parallel()
-	m := newBaking(t)
+	m := newBaking(t, fsm.SupportedLevel)
 	m.change("3")
 	m.rejectNewest()
 	backup := m.take(m.machine)
