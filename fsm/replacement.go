@@ -22,7 +22,8 @@ import (
 //	is silent, and it is not the first         the rollout pauses until it responds
 //
 // A lost canary is replaced only by a proxy of its build, and never by the last one without the
-// revision.
+// revision. From LevelExperiments on, a step with a selector takes replacements only from the steps so
+// far, and otherwise pauses until a matching proxy connects.
 
 // lastProxyWait is how long a rollout waits for a returning or new proxy when it has none to spare.
 const lastProxyWait = 2 * time.Minute
@@ -73,6 +74,9 @@ func (t *transition) isOutdated(r *fsmpb.Rollout, v *fsmpb.RolloutVerdict) bool 
 // step, so that it cannot become one more victim when it returns.
 func (t *transition) reassign(f *fsmpb.Fleet, r *fsmpb.Rollout, id string) bool {
 	s := t.successor(f, r, id)
+	if !s.available && t.isConfined(r) {
+		return t.waitForMatch(r)
+	}
 	if hasLosses(r) && (!s.available || s.last) {
 		return t.waitForSpareProxy(f, r)
 	}
@@ -120,6 +124,8 @@ func (t *transition) replaceLost(f *fsmpb.Fleet, r *fsmpb.Rollout, gone, silent 
 		t.fail(f, r, fsmpb.Rollout_LOST, why, true)
 	case len(silent) > 0:
 		return t.waitFor(r, slow)
+	case !s.equivalent && t.isConfined(r):
+		return t.waitForMatch(r)
 	case !s.equivalent || s.last:
 		return t.waitForSpareProxy(f, r)
 	default:
@@ -165,6 +171,24 @@ func (t *transition) waitForSpareProxy(f *fsmpb.Fleet, r *fsmpb.Rollout) bool {
 	}
 	t.fail(f, r, fsmpb.Rollout_LOST, why, false)
 	return true
+}
+
+// isConfined reports whether a rollout's current step must not take a canary from outside the steps so
+// far. Its selector says who may get the change, even if those proxies are cut off.
+func (t *transition) isConfined(r *fsmpb.Rollout) bool {
+	return t.level >= LevelExperiments && stepOf(r).Step.Selector != ""
+}
+
+// waitForMatch pauses a confined step that has no canary left, and reports whether that is a change.
+func (t *transition) waitForMatch(r *fsmpb.Rollout) bool {
+	selector := stepOf(r).Step.Selector
+	why := fmt.Sprintf("no proxy that matches %q is available as a canary", selector)
+	if len(r.Lost) > 0 {
+		why = fmt.Sprintf("%s, and no other proxy of its build matches %q", lossReason(r.Lost), selector)
+	}
+	advice := fmt.Sprintf(`wait for one to connect, or skip the step with "ecpctl rollout promote --fleet %s --tenant %s"`,
+		r.Fleet, r.Tenant)
+	return t.waitFor(r, why+"; "+advice)
 }
 
 func timeoutOf(r *fsmpb.Rollout) time.Duration {
@@ -227,6 +251,14 @@ func (t *transition) successor(f *fsmpb.Fleet, r *fsmpb.Rollout, id string) succ
 	inTrial := func(c candidate) bool {
 		return c.in(step) || r.Partial >= r.Trial.First && includes(r.PartialReach, c.Id, c.place, c)
 	}
+	wasAbsent := func(c candidate) bool { return absenceOf(r.Trial, c.Id) >= 0 }
+	// A confined step may have only members that have returned. They have the revision anyway.
+	isEligible := func(c candidate) bool {
+		if t.isConfined(r) {
+			return c.in(step)
+		}
+		return !wasAbsent(c)
+	}
 	type kind struct {
 		build, extensions string
 		asks              int
@@ -238,7 +270,7 @@ func (t *transition) successor(f *fsmpb.Fleet, r *fsmpb.Rollout, id string) succ
 			covered[k] = t.covers(r, others, c.Proxy, changing)
 		}
 		_, canary := slices.BinarySearch(r.Trial.Canaries, c.Id)
-		return covered[k] || canary || slices.Contains(step.Silent, c.Id) || absenceOf(r.Trial, c.Id) >= 0
+		return covered[k] || canary || slices.Contains(step.Silent, c.Id) || !isEligible(c)
 	})
 	if len(pool) == 0 {
 		return successor{available: len(others) > 0, equivalent: t.covers(r, others, old, changing)}
@@ -247,6 +279,7 @@ func (t *transition) successor(f *fsmpb.Fleet, r *fsmpb.Rollout, id string) succ
 		return cmp.Or(
 			trueLast(!sameBuild(a), !sameBuild(b)),
 			trueLast(!inTrial(a), !inTrial(b)),
+			trueLast(wasAbsent(a), wasAbsent(b)),
 			cmp.Compare(b.asks, a.asks),
 			trueLast(len(a.Rejections) > 0, len(b.Rejections) > 0),
 			trueLast(a.lastChoice, b.lastChoice),
