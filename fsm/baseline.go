@@ -31,8 +31,23 @@ func (t *transition) outdateBaseline(proof *fsmpb.Proof, firstUndone uint64) {
 	}
 }
 
-// replaceBaseline chooses the baseline after a rollback that has undone the previous one. Revision now
-// has the content of revision to. The remaining protected revisions may lack one of its protections,
+// mayRestoreUndone reports whether a rollback to a revision may bring back changes that a delivered undo
+// has removed. Their protections are no longer on record.
+func (t *transition) mayRestoreUndone(f *fsmpb.Fleet, to uint64) bool {
+	for n := f.Proof.Spread; n > to; n-- {
+		rev, kept := t.Revision(f.Tenant, f.Name, n)
+		if !kept {
+			return true
+		}
+		if undone := rev.Info.Undo.GetRevisions(); len(undone) > 0 && undone[0].First <= to {
+			return true
+		}
+	}
+	return false
+}
+
+// replaceBaseline chooses the baseline after a rollback that has invalidated the previous one. Revision
+// now has the content of revision to. The remaining protected revisions may lack one of its protections,
 // because their list is incomplete. proof must be a copy.
 func replaceBaseline(proof *fsmpb.Proof, to, now uint64) {
 	proof.OutdatedBaseline = 0

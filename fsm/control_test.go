@@ -73,3 +73,16 @@ func TestEarlierRejectionIsNotRecordedAgainstAChange(t *testing.T) {
 	m.change("2")
 	m.delivers(4, 3, 1)
 }
+
+func TestControlWithoutRevisions(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	m.ok(putFleet("default", "edge"))
+	for action := range fsmpb.ControlRollout_Action_name {
+		m.refused(fsm.CodeNoRollout, control("edge", fsmpb.ControlRollout_Action(action)))
+	}
+	m.refused(fsm.CodeNoRollout, keepPause())
+	retry := control("edge", fsmpb.ControlRollout_RETRY)
+	retry.GetControlRollout().RetryRevision = 1
+	m.refused(fsm.CodeRevisionConflict, retry)
+}
