@@ -283,7 +283,7 @@ func TestControl(t *testing.T) {
 
 func TestProxiesThatRestartAreTrouble(t *testing.T) {
 	t.Parallel()
-	m := newRolling(t, 20)
+	m := rollingAt(t, fsm.LevelSpans, 20)
 	m.restart("p01", 2) // everything is stable
 	m.change("2")
 	m.restart("p12", 2)
@@ -516,13 +516,18 @@ func TestWhoTriesAChangeKeepsTheNext(t *testing.T) {
 func TestRolloutInvariants(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
-		m := newRolling(t, rapid.SampledFrom([]int{0, 1, 2, 5, 12}).Draw(rt, "proxies"))
+		level := rapid.SampledFrom([]uint32{fsm.SupportedLevel, fsm.LevelSpans}).Draw(rt, "level")
+		m := rollingAt(t, level, rapid.SampledFrom([]int{0, 1, 2, 5, 12}).Draw(rt, "proxies"))
 		accepted := map[string]bool{"1": m.fleet().Proof.Stable == 1} // contents that all proxies had
 		had, streams := map[string]uint64{}, map[string]uint64{}
 		for range rapid.IntRange(1, 40).Draw(rt, "steps") {
 			id := fmt.Sprintf("p%02d", rapid.IntRange(0, 13).Draw(rt, "proxy"))
 			r := m.rollout()
-			switch rapid.SampledFrom([]string{"change", "advance", "advance", "bake", "reject", "restart", "connect", "asks", "control", "strategy", "verdict", "secret", "document", "history"}).Draw(rt, "do") {
+			switch rapid.SampledFrom([]string{"change", "advance", "advance", "bake", "reject", "restart", "connect", "asks", "control", "strategy", "verdict", "secret", "document", "history", "role", "accuse"}).Draw(rt, "do") {
+			case "role":
+				m.do(m.experiment(fsmpb.Experiment_Subject_Role(rapid.IntRange(0, 6).Draw(rt, "role")), id))
+			case "accuse":
+				m.do(m.accuse(rapid.Uint64Range(1, m.fleet().Revision).Draw(rt, "accused")))
 			case "history":
 				settings := &fsmpb.FleetSettings{Strategy: m.fleet().GetSettings().GetStrategy(), RevisionHistoryLimit: 1}
 				m.ok(&fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{Tenant: "default", Name: "edge", Settings: settings}}})
@@ -575,13 +580,17 @@ func TestRolloutInvariants(t *testing.T) {
 			d, proof := m.state.Delivery("default", "edge"), m.fleet().Proof
 			for p := range m.state.ProxiesOf("default", "edge") {
 				now := d.RevisionFor(p.Id, fsm.Place(p.Tenant, p.Fleet, p.Id), p)
-				if now < had[p.Id] {
+				isHeld := d.IsHeld(p.Id, fsm.Place(p.Tenant, p.Fleet, p.Id), p)
+				if isHeld && now != fsm.Baseline(m.fleet()) {
+					rt.Fatalf("%s is held on revision %d: %v", p.Id, now, proof)
+				}
+				if now < had[p.Id] && !isHeld {
 					rt.Fatalf("%s goes from revision %d back to %d: %v", p.Id, had[p.Id], now, m.rollout())
 				}
 				if _, ok := m.state.Revision("default", "edge", now); !ok {
 					rt.Fatalf("revision %d, which %s should have, is gone", now, p.Id)
 				}
-				had[p.Id] = now
+				had[p.Id] = max(had[p.Id], now)
 			}
 			stable, ok := m.state.Revision("default", "edge", d.First())
 			if l, _ := stable.Resource(fsm.TypeListener, "l"); !ok || proof.Stable > 0 && !m.rollout().SkipsStable && !accepted[string(l.GetBody())] {

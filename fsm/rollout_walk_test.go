@@ -41,6 +41,8 @@ func (w *rolloutWalk) next() *fsmpb.Command {
 	switch n := w.random.IntN(100); {
 	case n < 33:
 		return w.write()
+	case n < 37:
+		return w.experimentVerdict()
 	case n < 56:
 		return w.stepVerdict()
 	case n < 74:
@@ -63,7 +65,9 @@ func (w *rolloutWalk) next() *fsmpb.Command {
 func (w *rolloutWalk) settings() *fsmpb.Command {
 	approval := fsm.Preset("prove")
 	approval.Steps[0].Approval = true
-	strategy := anyOf(w, fsm.Preset("prove"), fsm.Preset("prove"), fsm.Preset("canary"), fsm.Preset("now"), approval)
+	selector := fsm.Preset("prove")
+	selector.Steps[0] = &fsmpb.StrategyStep{Selector: "id=p01", Approval: true}
+	strategy := anyOf(w, fsm.Preset("prove"), fsm.Preset("prove"), fsm.Preset("canary"), fsm.Preset("now"), approval, selector)
 	strategy.Hold = anyOf(w, true, false)
 	c := putFleet("default", "edge")
 	c.GetPutFleet().Settings = anyOf(w, &fsmpb.FleetSettings{Strategy: strategy}, independent(strategy))
@@ -112,6 +116,17 @@ func (w *rolloutWalk) stepVerdict() *fsmpb.Command {
 		v.Newest = w.fleet().Revision
 		v.Suspects = []*fsmpb.ResourceKey{keyOf(fmt.Sprint("c", w.recentRevision()))}
 	}
+	return c
+}
+
+// experimentVerdict gives a proxy any role, and sometimes restarts the bake time or rolls back.
+func (w *rolloutWalk) experimentVerdict() *fsmpb.Command {
+	role := fsmpb.Experiment_Subject_Role(w.random.IntN(len(fsmpb.Experiment_Subject_Role_name)))
+	c := w.experiment(anyOf(w, role, fsmpb.Experiment_Subject_HELD), anyOf(w, "p00", "p01", "p02"))
+	v := verdictOf(c)
+	v.To = w.recentRevision()
+	v.Rebake = anyOf(w, true, false)
+	v.Cause = anyOf(w, fsmpb.Rollout_CAUSE_UNSPECIFIED, fsmpb.Rollout_CAUSE_UNSPECIFIED, fsmpb.Rollout_CRASHED)
 	return c
 }
 
