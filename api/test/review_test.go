@@ -204,6 +204,13 @@ func harms(t *testing.T) []harm {
 			{"patchSite", "", `{"compress":true}`, reportedOnRequest},
 			{"deleteSite", "", "", reportedOnRequest},
 		}},
+		{"empty step", wire.CodeStepSkipped, func(r *rig) {
+			addSite(r)
+			r.send(http.MethodPatch, fleetPath, `{"settings":{"strategy":{"steps":[{"selector":"region=ap"},{"percent":100}]}}}`).is(200)
+		}, []harmfulWrite{
+			{"patchSite", "", `{"compress":true}`, reportedOnRequest},
+			{"deleteSite", "", "", reportedOnRequest},
+		}},
 		{"unrecorded proxies", wire.CodeProxiesUnrecorded, (*rig).exhaustProxyQuota, []harmfulWrite{
 			{"patchSite", "", `{"compress":true}`, reportedOnRequest},
 		}},

@@ -115,6 +115,7 @@ const (
 	CodeUnusableEndpoints  Code = "unusable_endpoints"  // Envoy will reject the endpoints
 	CodeChangeQueued       Code = "change_queued"       // a new revision waits until an overdue rollout has baked
 	CodePauseEnded         Code = "pause_ended"         // a new revision also rolls out the change of a paused rollout
+	CodeStepSkipped        Code = "step_skipped"        // the rollout skips a step, because its selector matches no available proxy
 	CodeProxiesUnrecorded  Code = "proxies_unrecorded"  // the rollout cannot protect proxies beyond the quota for their records
 	CodeOldTranslation     Code = "old_translation"     // a rollback restores resources that another version has generated
 	CodeRetranslated       Code = "retranslated"        // a change also updates resources that another version has generated
@@ -170,7 +171,7 @@ func (c Code) Status() int {
 		CodeBackendSuspect, CodeBackendFailing, CodeRevertedBefore, CodeRedirectLoop,
 		CodeSiteRemoved, CodeProtectionBypassed, CodeUnusableSecret, CodeSecretReplaced, CodeCredentialExposed,
 		CodeUnusableEndpoints, CodeChangeQueued, CodePauseEnded, CodeOldTranslation, CodeRetranslated, CodePathsChanged,
-		CodeProxiesUnrecorded, CodeCertificatePending,
+		CodeStepSkipped, CodeProxiesUnrecorded, CodeCertificatePending,
 		CodeLastMachine, CodeAddressConflict, CodeHostnameTaken, CodeProxyConnected, CodeWouldLoseQuorum, CodeLevelUnsupported, CodeNotFinalized,
 		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,
 		CodeRegistrationFailed, CodeGeneratedResource, CodeEnrolmentDisabled, CodeLoginDisabled, CodeProfileRunning,

@@ -40,6 +40,7 @@ var checks = [...]check{
 	{find: (*Review).oldTranslation, policy: onRequest},
 	{find: (*Review).endedPause, policy: onRequest},
 	{find: (*Review).queued, policy: onRequest},
+	{find: (*Review).skippedSteps, policy: onRequest},
 	{find: (*Review).unrecordedProxies, policy: onRequest},
 	{find: (*Review).bypasses, policy: onRequest},
 	{find: (*Review).convertedPaths, policy: onRequest},

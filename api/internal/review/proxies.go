@@ -3,6 +3,7 @@ package review
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -20,4 +21,24 @@ func (r *Review) unrecordedProxies(context.Context) ([]wire.FieldError, error) {
 	detail := fmt.Sprintf("the quota for proxy records of tenant %q is exhausted, and the rollout cannot protect proxies "+
 		"without a record: they are never canaries, and their rejections cause no rollback; %s", r.change.Tenant, advice)
 	return []wire.FieldError{{Code: wire.CodeProxiesUnrecorded, Detail: detail}}, nil
+}
+
+// skippedSteps finds the steps that a rollout omits, because their selectors match no proxy.
+func (r *Review) skippedSteps(context.Context) ([]wire.FieldError, error) {
+	if r.from == r.to || r.to == nil || !slices.ContainsFunc(r.to.Info.GetChanged(), isServed) {
+		return nil, nil
+	}
+	rollout, _ := r.after.Rollout(r.change.Tenant, r.change.Fleet, r.to.Info.GetRevision())
+	var details []string
+	for _, i := range r.after.EmptySteps(rollout) {
+		step := rollout.GetStrategy().GetSteps()[i]
+		skipped := fmt.Sprintf("step %d of its strategy", i+1)
+		if step.GetApproval() {
+			skipped += " and that step's approval"
+		}
+		details = append(details, fmt.Sprintf("the rollout skips %s, because no proxy that matches %q is available; "+
+			"to list the proxies, run: ecpctl proxies list --fleet %s --tenant %s",
+			skipped, step.GetSelector(), r.change.Fleet, r.change.Tenant))
+	}
+	return list(wire.CodeStepSkipped, details, "the rollout skips further steps"), nil
 }
