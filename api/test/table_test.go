@@ -102,6 +102,7 @@ func shapes() map[string]any {
 		"KeyRotation": wire.KeyRotation{}, "KeyRotated": wire.KeyRotated{}, "RouteRevision": wire.RouteRevision{},
 		"ManagedCertificate": wire.ManagedCertificate{}, "ManagedCertificateList": wire.List[wire.ManagedCertificate]{}, "ManagedCertificatePut": wire.ManagedCertificatePut{},
 		"ManagedCertificateWritten": wire.ManagedCertificateWritten{}, "CertificateStatus": wire.CertificateStatus{},
+		"ProxyRestart": wire.ProxyRestart{}, "RestartRole": wire.RestartRole{},
 		"Proxy": wire.Proxy{}, "ProxyProblem": wire.ProxyProblem{}, "Expiry": wire.Expiry{}, "ExpiryList": partialList[wire.Expiry]{}, "ProxyList": partialList[wire.Proxy]{}, "Locality": wire.Locality{},
 		"ProxyGroup": wire.ProxyGroup{}, "ProxyGroupList": partialList[wire.ProxyGroup]{},
 		"Status": wire.Status{}, "StatusProblem": wire.StatusProblem{}, "StatusChecked": wire.StatusChecked{},

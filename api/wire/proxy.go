@@ -39,6 +39,10 @@ type Proxy struct {
 	// Lost is set for a disconnected proxy that a rollout's change may have crashed. Deleting the proxy
 	// can stop the rollout from counting it.
 	Lost bool `json:"lost,omitempty"`
+	// Restarts are the proxy's last few restarts, newest first.
+	Restarts []ProxyRestart `json:"restarts,omitempty"`
+	// RestartRole is set if the proxy has restarted so often that rollouts treat it specially.
+	RestartRole *RestartRole `json:"restart_role,omitempty"`
 	// Problem is there when something is wrong with the proxy.
 	Problem *ProxyProblem `json:"problem,omitempty"`
 	// Agent is set if an agent supervises the proxy.
@@ -48,6 +52,26 @@ type Proxy struct {
 	CertificateExpiry time.Time `json:"certificate_expiry,omitzero"`
 	FirstSeen         time.Time `json:"first_seen"`
 	ChangedAt         time.Time `json:"changed_at"`
+}
+
+// ProxyRestart describes the end of one of a proxy's processes.
+type ProxyRestart struct {
+	// At is when the next process was reported.
+	At time.Time `json:"at"`
+	// Revision is the one that the process was being offered, or 0 if that is unknown.
+	Revision uint64 `json:"revision"`
+	// UptimeSeconds can be too high, because nodes report a disconnection late.
+	UptimeSeconds int64 `json:"uptime_seconds"`
+}
+
+// RestartRole says how rollouts treat a proxy that has restarted repeatedly.
+type RestartRole struct {
+	// Name is "held", "retried", "released", "cleared", "excused" or "unexplained". New versions may
+	// add names.
+	Name string `json:"name"`
+	// Detail explains the role in plain words.
+	Detail string    `json:"detail"`
+	Since  time.Time `json:"since"`
 }
 
 // ProxyProblem is what is wrong with a proxy.
@@ -104,6 +128,9 @@ type FleetStatus struct {
 	Outcome string `json:"outcome,omitempty"`
 	// Undone is set if Outcome is OutcomeUndone.
 	Undone *Undone `json:"undone,omitempty"`
+	// Suspected means that the revision may cause proxies to restart, but is not rolled back automatically,
+	// because of a delivered protection. The critical problem ProxiesRestarting has the details.
+	Suspected bool `json:"suspected,omitempty"`
 	// Revision is the one that was asked about, or the newest.
 	Revision uint64 `json:"revision"`
 	// Proxies sum up: connected = synced + pending + rejected + held.

@@ -146,6 +146,8 @@ func (s *Service) ProxyJSON(
 	}
 	out.Due = dueOf(st, row)
 	out.Lost = isLost(st, row)
+	out.Restarts = restartsJSON(row)
+	out.RestartRole = restartRoleJSON(st, row)
 	sync := syncing{revision: out.Due, types: map[string]*fsmpb.TypeReport{}}
 	for _, r := range told.streams {
 		sync.add(r)

@@ -113,6 +113,9 @@ func troubleOf(
 	case fsm.ExpiresSoon(certificate, now):
 		return problem("unless a new certificate is already installed for the next connection, "+certify, "it has connected with a certificate that expires at %s", rest.FormatTime(certificate.NotAfter))
 	}
+	if f, _ := st.Fleet(row.GetTenant(), row.GetFleet()); fsm.IsSetAside(f, row.GetId()) {
+		return problem("check Envoy's log and its machine; a suspected change is listed by: "+ecpctl("status"), "it has restarted repeatedly")
+	}
 	return nil
 }
 
