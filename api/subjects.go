@@ -98,6 +98,7 @@ func (s *Server) newSubjects() *subjects {
 	x.diagnose = diagnose.New(node, diagnose.Deps{
 		History: x.history, Proxies: x.proxies, Certificates: x.certificates, SiteHealth: x.siteHealth,
 		Translations: translations, Version: cfg.Version, Commit: cfg.Commit, Stale: deps.Stale, Diagnose: deps.Diagnose,
+		PlanRevert: x.changes.PlanRevert,
 	})
 	x.admin = admin.New(node, admin.Deps{
 		Cluster: deps.Cluster, History: x.history, Sealer: deps.Secrets, Signer: deps.Signer,

@@ -194,6 +194,16 @@ var problemCases = map[diagnosis.Code]problemCase{
 	diagnosis.ProtectionRemoved: {"warning", "rollout list --fleet edge", func(x *installation) {
 		x.removeProtection()
 	}},
+	diagnosis.ProxiesRestarting: {"warning", "proxies get p", func(x *installation) {
+		x.connectProxy()
+		x.deliverClusters(2)
+		x.giveRole(fsmpb.Experiment_Subject_HELD, 2, 2, "p")
+	}},
+	diagnosis.RolledBack: {"note", "rollout list --fleet edge", func(x *installation) {
+		x.connectProxy()
+		x.deliverClusters(2)
+		x.rollBackAfterRestarts()
+	}},
 	diagnosis.RolloutStarved: {"note", "create fleet edge --changes independent", func(x *installation) {
 		x.starve()
 	}},

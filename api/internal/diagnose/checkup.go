@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -74,6 +75,8 @@ type tenantCheckup struct {
 	certificates, rejections map[string]*diagnosis.Problem
 	// grpcFleets is filled by checkProxies.
 	grpcFleets map[string]*grpcFleet
+	// lost has the IDs of the proxies that checkProxies has listed as lost.
+	lost map[string]bool
 }
 
 func (s *Service) getStatus(c *rest.Call, st *fsm.State) (any, error) {
@@ -150,7 +153,7 @@ func (k *checkup) run(ctx context.Context, timeout time.Duration) {
 			t.checkProxies(ctx)
 			t.checkGRPCTargets(ctx)
 			t.checkRefusals()
-			t.checkRollouts()
+			t.checkRollouts(ctx)
 			t.addSites(ctx, k.service.deps.SiteHealth.Problems(ctx, k.st, t.tenant, t.view.HasRole))
 		}
 	}
@@ -173,7 +176,7 @@ func (k *checkup) tenants(ctx context.Context) (out []*tenantCheckup) {
 				Ctx: ctx, Principal: k.who, Route: &rest.Route{Role: rest.Viewer}, Params: map[string]string{"tenant": t.GetName()},
 			},
 			certificates: map[string]*diagnosis.Problem{}, rejections: map[string]*diagnosis.Problem{},
-			grpcFleets: map[string]*grpcFleet{},
+			grpcFleets: map[string]*grpcFleet{}, lost: map[string]bool{},
 		})
 	}
 	return out
@@ -225,6 +228,23 @@ func (k *checkup) statusJSON() *wire.Status {
 		}
 	}
 	return out
+}
+
+// countProxies counts some proxies and names the first ones, as in "5 proxies (a, b, c and 2 more)".
+func countProxies(rows []*fsmpb.Proxy) string {
+	const named = 3
+	if len(rows) == 1 {
+		return fmt.Sprintf("1 proxy (%s)", rows[0].GetId())
+	}
+	var ids []string
+	for _, row := range rows[:min(len(rows), named)] {
+		ids = append(ids, row.GetId())
+	}
+	names := strings.Join(ids, ", ")
+	if len(rows) > named {
+		names += fmt.Sprintf(" and %d more", len(rows)-named)
+	}
+	return fmt.Sprintf("%d proxies (%s)", len(rows), names)
 }
 
 // oneOfMany names an example of count objects.

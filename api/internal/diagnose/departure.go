@@ -16,12 +16,17 @@ import (
 // checkDepartures lists a fleet's lost zones, and returns its other disconnected proxies that are worth
 // listing. Those of a scale-down are a note, and only if no proxy is missing.
 func (t *tenantCheckup) checkDepartures(fleet string) proxyGroup {
-	if _, exists := t.st.Fleet(t.tenant, fleet); !exists || t.proxiesGone(fleet) {
+	row, exists := t.st.Fleet(t.tenant, fleet)
+	if !exists || t.proxiesGone(fleet) {
 		return proxyGroup{}
 	}
 	byVerdict := map[departure.Verdict][]*fsmpb.Proxy{}
 	f := departure.Fleet{State: t.st, Tenant: t.tenant, Name: fleet, Now: t.now, EnvoyDown: t.envoyDown}
 	for _, d := range f.Departures() {
+		if d.Verdict == departure.Missing && isListedAsRestarting(row, d.Proxy.GetId()) {
+			continue
+		}
+		t.lost[d.Proxy.GetId()] = d.Verdict == departure.Missing || d.Verdict == departure.InLostZone
 		byVerdict[d.Verdict] = append(byVerdict[d.Verdict], d.Proxy)
 	}
 	t.addLostZones(fleet, byVerdict[departure.InLostZone])

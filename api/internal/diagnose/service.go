@@ -14,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/sitehealth"
 	"github.com/org/envoy-control-plane/api/internal/translation"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/diagnosis"
 )
@@ -25,6 +26,8 @@ type Deps struct {
 	Certificates *certificates.Service
 	SiteHealth   *sitehealth.Service
 	Translations *translation.Cache
+	// PlanRevert fails if a revision cannot be undone alone. It writes nothing.
+	PlanRevert func(ctx context.Context, st *fsm.State, tenant, fleet string, revision uint64) (*fsmpb.ChangeFleet, error)
 	// Version and Commit identify the node's build.
 	Version, Commit string
 	// Stale and Diagnose are the functions in api.Deps. Both may be nil.
