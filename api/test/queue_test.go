@@ -53,7 +53,7 @@ func TestStarvedFleetNamesItsRemedy(t *testing.T) {
 	})
 }
 
-func TestStarvationAfterALossDoesNotSuggestAQueue(t *testing.T) {
+func TestStarvationAfterALossSuggestsAQueue(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, withoutNetwork, withEnvoy, new(diagnosed).install).withFleet()
@@ -64,6 +64,54 @@ func TestStarvationAfterALossDoesNotSuggestAQueue(t *testing.T) {
 			Tenant: "default", Id: canary.Id, Stream: canary.Streams[0].Number,
 			Report: &fsmpb.ProxyReport_Disconnected_{Disconnected: &fsmpb.ProxyReport_Disconnected{Last: true}},
 		})
-		contains(t, string(r.get(problemsPath).raw), "pause the writers, or promote the rollout")
+		contains(t, string(r.get(problemsPath).raw), "--changes independent")
+	})
+}
+
+// reportPending makes the nodes report that these proxies have accepted only an old revision.
+func (r *rig) reportPending(revision uint64, ids ...string) {
+	fleet := &fsmpb.FleetAnswer{}
+	for _, id := range ids {
+		fleet.Proxies = append(fleet.Proxies, &fsmpb.ProxySync{Proxy: id, State: fsmpb.ProxySync_PENDING, Revision: revision})
+	}
+	r.node.set(func(n *node) {
+		n.gather = func(*fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
+			return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Fleet{Fleet: fleet}}}, nil
+		}
+	})
+}
+
+func TestStarvationNamesSlowProxies(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const starved, writers = "note RolloutStarved edge", "write less often"
+		p, _ := newRestartingFleet(t, 1)
+		p.put(fleetPath, `{"settings":{"strategy":"now"}}`).is(200)
+		for n := 2; n <= 20; n++ {
+			time.Sleep(time.Second)
+			p.change(numberedCluster(n))
+		}
+		p.reportPending(19, "p-03", "p-04") // the newest revision has only just been sent
+		contains(t, p.get(problemsPath).lists(starved), writers)
+		p.reportPending(10, "p-03") // the strategy tolerates one
+		contains(t, p.get(problemsPath).lists(starved), writers)
+
+		p.reportPending(10, "p-03", "p-04")
+		contains(t, p.get(problemsPath).lists(starved), "2 proxies (p-03, p-04) ", "tolerates 1", "ecpctl proxies get p-03")
+		if body := p.get(problemsPath).raw; bytes.Contains(body, []byte(writers)) {
+			t.Errorf("the writers are blamed: %s", body)
+		}
+	})
+}
+
+func TestStarvationNamesASlowCanary(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withoutNetwork, withEnvoy, new(diagnosed).install).withFleet()
+		r.starve()
+		rollout, _ := r.ledger.st.Rollout("default", "edge", 0)
+		canary := rollout.Trial.Canaries[0]
+		r.reportPending(1, canary)
+		contains(t, r.get(problemsPath).lists("note RolloutStarved edge"), "1 proxy ("+canary+") ", "canary")
 	})
 }
