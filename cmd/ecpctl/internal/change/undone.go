@@ -89,7 +89,7 @@ func WatchRollout(ctx context.Context, env *cli.Env, c *client.Client, fleet str
 		said = line
 	}
 	follow := func(n uint64) (*wire.Rollout, error) {
-		return FollowRollout(ctx, env, c, fleet, n, WaitHealthy, time.Time{}, say)
+		return followWithWarning(ctx, env, c, fleet, n, WaitHealthy, time.Time{}, say)
 	}
 	last, err := follow(revision)
 	if err != nil {

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -109,6 +111,9 @@ func proxyDetail(t *cli.Table, p *wire.Proxy) {
 		t.Row("Problem:", cli.Advice(p.Problem.Detail))
 		t.Row("Next:", cli.Advice(p.Problem.Next))
 	}
+	if p.RestartRole != nil {
+		t.Row("Role:", cli.Advice(p.RestartRole.Detail))
+	}
 	t.Row("Sync:", syncOf(p))
 	t.Row("Revision:", p.Revision)
 	t.Row("Due:", p.Due)
@@ -150,9 +155,26 @@ func proxyDetail(t *cli.Table, p *wire.Proxy) {
 	for _, s := range p.Streams {
 		t.Row(s.Node, s.Peer, s.Protocol, strings.Join(s.Types, ","), s.Since)
 	}
+	restartRows(t, p.Restarts)
 	if p.Agent != nil {
 		t.Line("")
 		agentDetail(t, p.Agent)
+	}
+}
+
+func restartRows(t *cli.Table, restarts []wire.ProxyRestart) {
+	if len(restarts) == 0 {
+		return
+	}
+	t.Line("")
+	t.Row("RESTARTED", "REVISION", "UPTIME")
+	for _, r := range restarts {
+		revision := ""
+		if r.Revision > 0 {
+			revision = strconv.FormatUint(r.Revision, 10)
+		}
+		uptime := time.Duration(r.UptimeSeconds) * time.Second
+		t.Row(r.At, revision, uptime.String())
 	}
 }
 
