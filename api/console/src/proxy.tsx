@@ -6,8 +6,9 @@ import { useData } from "./live";
 import { Ago, Badge, Button, Command, Trouble, useTitle, word } from "./parts";
 import { ProxyState } from "./proxies";
 import { ProxyHistory } from "./proxyhistory";
+import { duration } from "./reportparts";
 import { link } from "./route";
-import type { Proxy, ProxyConfig, ResourceConfig } from "./wire";
+import type { Proxy, ProxyConfig, ProxyRestart, ResourceConfig } from "./wire";
 import { toYAML } from "./yaml";
 
 export function ProxyPage({ tenant, id }: { tenant: string; id: string }) {
@@ -16,11 +17,12 @@ export function ProxyPage({ tenant, id }: { tenant: string; id: string }) {
   const waits = (p: Proxy) => p.status === "connected" && p.sync === "pending";
   const { data: p, error, reload } = useData<Proxy>(base, { busy: waits });
   const { data: config, error: unknown } = useData<ProxyConfig>(base + "/config", { fleet: p?.fleet, busy: () => !!p && waits(p) });
-  useEffect(() => { // an agent's reports cause no events
-    if (!p?.agent) return;
+  const polls = !!(p?.agent || p?.restarts || p?.restart_role);
+  useEffect(() => { // an agent's reports, restarts and most roles cause no events
+    if (!polls) return;
     const timer = setInterval(reload, 10_000);
     return () => clearInterval(timer);
-  }, [!p?.agent, reload]);
+  }, [polls, reload]);
   if (!p) return <main><h1>{id}</h1><Trouble error={error} />{error?.status === 404 && <ProxyHistory tenant={tenant} id={id} />}</main>;
   const rejections = Object.entries(p.types).filter(([, t]) => t.rejected);
   const retry = async () => { await send("POST", base + "/retry"); reload(); };
@@ -39,6 +41,8 @@ export function ProxyPage({ tenant, id }: { tenant: string; id: string }) {
       <dl class="facts">
         <dt>Fleet</dt><dd><a href={link(tenant, "fleets", p.fleet)}>{p.fleet}</a></dd>
         <dt>Revision</dt><dd>{p.revision || "none"}{p.due !== p.revision && ` (desired: ${p.due})`}</dd>
+        {p.restart_role && <><dt>Role</dt><dd>{p.restart_role.detail} (decided <Ago at={p.restart_role.since} />)</dd></>}
+        {p.restarts && <><dt>Restarts</dt><dd>{p.restarts.map((r, i) => <RestartView key={i} restart={r} />)}</dd></>}
         <dt>Build</dt><dd>{p.build || "–"}</dd>
         <dt>Locality</dt><dd>{[p.locality?.region, p.locality?.zone, p.locality?.sub_zone].filter(Boolean).join(", ") || "–"}</dd>
         <dt>Labels</dt><dd>{Object.entries(p.labels).map(([k, v]) => `${k}=${v}`).join(", ") || "–"}</dd>
@@ -61,6 +65,11 @@ export function ProxyPage({ tenant, id }: { tenant: string; id: string }) {
       <Command text={`ecpctl proxies config ${word(id)}`} />
     </main>
   );
+}
+
+function RestartView({ restart: r }: { restart: ProxyRestart }) {
+  const uptime = duration(Math.max(1, r.uptime_seconds) * 1000);
+  return <div><Ago at={r.at} />, after running for about {uptime}{r.revision > 0 && `, on revision ${r.revision}`}</div>;
 }
 
 function ResourceView({ type, resource: r }: { type: string; resource: ResourceConfig }) {
