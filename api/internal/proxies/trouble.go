@@ -114,7 +114,7 @@ func troubleOf(
 		return problem("unless a new certificate is already installed for the next connection, "+certify, "it has connected with a certificate that expires at %s", rest.FormatTime(certificate.NotAfter))
 	}
 	if f, _ := st.Fleet(row.GetTenant(), row.GetFleet()); fsm.IsSetAside(f, row.GetId()) {
-		return problem("check Envoy's log and its machine; a suspected change is listed by: "+ecpctl("status"), "it has restarted repeatedly")
+		return problem("check Envoy's log and its machine, and see whether a change is suspected: "+ecpctl("status"), "it has restarted repeatedly")
 	}
 	return nil
 }
