@@ -63,11 +63,11 @@ export function FleetPage({ tenant, name, tab }: { tenant: string; name: string;
 
 /** Counts proxies by sync status. The bar is omitted once all are synced, because a green bar reads as healthy traffic. */
 function Counts({ status }: { status: FleetStatus }) {
-  const { synced, pending, rejected, disconnected } = status.proxies;
+  const { synced, pending, rejected, disconnected, held = 0 } = status.proxies;
   const parts: [string, number, string][] = [
-    ["synced", synced, "good"], ["pending", pending, "busy"], ["rejected", rejected, "bad"], ["disconnected", disconnected, "none"],
+    ["synced", synced, "good"], ["pending", pending, "busy"], ["rejected", rejected, "bad"], ["held", held, "none"], ["disconnected", disconnected, "none"],
   ];
-  const all = synced + pending + rejected + disconnected;
+  const all = synced + pending + rejected + held + disconnected;
   if (!all) return <p>No proxy has connected yet. Add a machine on the Agents page, or generate an Envoy bootstrap file with <code>ecpctl bootstrap</code>.</p>;
   return (
     <>
