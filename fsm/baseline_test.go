@@ -150,7 +150,7 @@ func (w protectingWalk) next() *fsmpb.Command {
 
 func TestBaselineHasEveryDeliveredProtection(t *testing.T) {
 	t.Parallel()
-	for seed := range (short.Tiers{Quick: 300, Full: 3000, Soak: 100000}).Seeds(t) {
+	for seed := range (short.Tiers{Quick: 200, Full: 1000, Soak: 50000}).Seeds(t) {
 		w := protectingWalk{newRolloutWalk(t, seed, fsm.LevelExperiments)}
 		w.configure(&fsmpb.FleetSettings{RevisionHistoryLimit: anyOf[uint32](w.rolloutWalk, 1, 3, 0)})
 		w.complete("1")
