@@ -27,7 +27,7 @@ func (j *Judgement) isAwaited(s *subject) bool {
 // Nothing waits for a proxy that has left only once, because every scale-down would then delay stability.
 func (j *Judgement) DelaysStability() (waits bool, unconfirmed []string) {
 	overtime := j.age(j.f.Proof.BakingSince) - j.bake
-	if overtime >= returnTime+j.delayLimit() {
+	if overtime >= 2*j.delayLimit() { // an experiment can be repeated once
 		return false, nil
 	}
 	accusesBaking := func(s *subject) bool { return s.FirstAccused <= j.f.Proof.Baking && j.isAwaited(s) }

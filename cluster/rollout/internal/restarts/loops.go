@@ -17,7 +17,7 @@ func (j *Judgement) judgeLoops() {
 		switch s := j.subject(p.Id); {
 		case s.GetRole() == retried:
 			if j.hasFailedRetry(s, p) {
-				j.rollBack(p, s.LastAccused, fmt.Sprintf("proxy %q keeps restarting with the change", p.Id))
+				j.judgeFailedRetry(s, p)
 			}
 		case !p.isRepeated():
 		case isWidespread && j.isFast(p):
@@ -71,23 +71,61 @@ func (j *Judgement) isWidespread() bool {
 	return all >= minWidespread && isTenth(all, j.connected) && repeated*3 >= all
 }
 
-// looksSick reports whether a held subject had restarted repeatedly before the accused changes.
-func looksSick(s *subject) bool { return s.RequiredRestarts >= retryRestarts+sickRestarts }
+// looksSick reports whether a subject had restarted repeatedly before the accused changes.
+func looksSick(s *subject) bool { return s.EarlierRestarts >= sickRestarts }
 
 // hasFailedRetry reports whether a retried proxy has restarted often enough to convict the changes.
 func (j *Judgement) hasFailedRetry(s *subject, p restarted) bool {
-	missing := int(s.RequiredRestarts) - len(p.evidence)
-	if missing != 1 {
+	required := min(retryRestarts+int(s.EarlierRestarts), maxRetryRestarts)
+	if s.Repeated {
+		required--
+	}
+	if missing := required - len(p.evidence); missing != 1 {
 		return missing <= 0
 	}
 	// With a long back-off, the last restart might come after the deadline.
 	return len(p.Streams) == 0 && mayHaveCrashed(p.Proxy) && j.reached(p.ChangedAt, steadyTime)
 }
 
+// judgeFailedRetry rolls the fleet back, or repeats the experiment once if its result may be chance. That
+// is cheap, because the held proxy serves meanwhile.
+func (j *Judgement) judgeFailedRetry(s *subject, p restarted) {
+	if fsm.Baseline(j.f) >= s.LastAccused {
+		j.giveUp(s) // a single proxy must not remove a delivered protection
+		return
+	}
+	wasPrompt := p.last().At-s.Since <= s.Window/3
+	if s.Repeated || wasPrompt || j.hasHelpedSeveral() {
+		j.rollBack(p, s.LastAccused, fmt.Sprintf("proxy %q keeps restarting with the change", p.Id))
+		return
+	}
+	again := j.assign(s, held)
+	again.Repeated = true
+	again.AccusedAt = p.last().At
+}
+
+// hasHelpedSeveral reports whether a hold has helped several proxies, and far more than it has failed to help.
+func (j *Judgement) hasHelpedSeveral() bool {
+	helped, sick := 0, 0
+	for _, s := range j.subjects() {
+		isCalm := s.Role == held && j.age(max(s.Since, fsm.StartedAt(j.proxy(s)))) >= time.Duration(s.Window)
+		switch {
+		case isIgnored(s):
+			sick++
+		case looksSick(s):
+		case isCalm || s.Role == retried:
+			helped++
+		}
+	}
+	return helped > max(1, 2*sick)
+}
+
 // judgeLoop begins an experiment with a looping proxy, unless no other proxy speaks for the changes.
 func (j *Judgement) judgeLoop(p restarted) {
 	s := j.accuse(p)
-	if j.hasWitness(p) || looksSick(s) && j.hasAlternative(p) {
+	// After a rollback, the healthy proxies need some time until they are witnesses again.
+	mayBeSick := looksSick(s) || j.age(j.judgedUntil()) < returnTime
+	if j.hasWitness(p) || mayBeSick && j.hasAlternative(p) {
 		j.admit(s, held)
 		return
 	}
@@ -110,18 +148,27 @@ func (j *Judgement) admit(s *subject, role fsmpb.Experiment_Subject_Role) {
 
 // accuse returns the entry, still without a role, of a proxy that has restarted repeatedly.
 func (j *Judgement) accuse(p restarted) *subject {
-	first := p.evidence[0]
-	if p.previous().Revision > j.f.Proof.Spread {
-		first = p.previous() // the rollout on trial is the cheapest to undo
+	// The first restart may have been a planned one. Accusing the newest revision that is plausible keeps
+	// the most protections in a rollback. If the restarts continue, a second rollback goes further.
+	first, lastAccused := p.evidence[0], min(p.last().Revision, j.f.Proof.Spread)
+	hasSurvivedRollback := first.At <= j.judgedUntil()
+	accusesTrial := p.previous().Revision > j.f.Proof.Spread && !hasSurvivedRollback
+	if accusesTrial || !j.isUnproven(lastAccused) {
+		first = p.previous()
+		lastAccused = first.Revision
 	}
-	required := min(retryRestarts+j.history(p), maxRetryRestarts)
+	// The first process is older than the changes, so its uptime says nothing about them.
+	var uptime time.Duration
+	for _, x := range p.evidence[1:] {
+		uptime = max(uptime, time.Duration(x.Uptime))
+	}
 	return &subject{
-		Proxy:            p.Id,
-		FirstAccused:     j.lastInnocent(first, p.uptime()) + 1,
-		LastAccused:      first.Revision,
-		AccusedAt:        p.last().At,
-		Window:           int64(windowFor(p.uptime(), j.bake)),
-		RequiredRestarts: uint32(required), //nolint:gosec // it is at most maxRetryRestarts
+		Proxy:           p.Id,
+		FirstAccused:    j.lastInnocent(first, uptime) + 1,
+		LastAccused:     lastAccused,
+		AccusedAt:       p.last().At,
+		Window:          int64(windowFor(uptime, j.bake)),
+		EarlierRestarts: j.history(p),
 	}
 }
 
@@ -142,55 +189,6 @@ func (j *Judgement) lastInnocent(first *fsmpb.Restart, uptime time.Duration) uin
 	}
 	return proof.Stable
 }
-
-// hasWitness reports whether another proxy steadily runs the revision with which p restarted the time
-// before last. While that is on trial, the witness must be of p's build, which has no other canary.
-func (j *Judgement) hasWitness(p restarted) bool {
-	delivery := j.st.Delivery(j.f.Tenant, j.f.Name)
-	earlier := p.previous()
-	isOnTrial := earlier.Revision > j.f.Proof.Spread
-	for q := range j.st.ProxiesOf(j.f.Tenant, j.f.Name) {
-		s := j.subject(q.Id)
-		if q.Id == p.Id || s.GetRole() == held || isIgnored(s) {
-			continue
-		}
-		if isOnTrial && !isSameBuild(p.Proxy, q) || !j.runsSteadily(q, earlier.At) {
-			continue
-		}
-		if delivery.RevisionFor(q.Id, fsm.Place(q.Tenant, q.Fleet, q.Id), q) >= earlier.Revision {
-			return true
-		}
-	}
-	return false
-}
-
-// runsSteadily reports whether a proxy serves its revision, and is not crashing immediately. A proxy that
-// has never restarted only needs to be older than the given log time.
-func (j *Judgement) runsSteadily(q *fsmpb.Proxy, since int64) bool {
-	// All proxies reject an invalid certificate, and still apply other changes.
-	blocksRevision := func(x *fsmpb.Rejection) bool { return x.TypeUrl != fsm.TypeSecret }
-	if len(q.Streams) == 0 || slices.ContainsFunc(q.Rejections, blocksRevision) {
-		return false
-	}
-	hasOutlived := len(q.RecentRestarts) == 0 && q.FirstSeen < since
-	return hasOutlived || j.age(fsm.StartedAt(q)) >= steadyTime
-}
-
-// hasAlternative reports whether another proxy of p's build could try the changes instead, even if it is
-// in a planned restart right now.
-func (j *Judgement) hasAlternative(p restarted) bool {
-	for q := range j.st.ProxiesOf(j.f.Tenant, j.f.Name) {
-		s := j.subject(q.Id)
-		isEligible := q.Id != p.Id && !isTested(s) && !isIgnored(s)
-		isPresent := len(q.Streams) > 0 || j.age(q.ChangedAt) < steadyTime
-		if isEligible && isPresent && isSameBuild(p.Proxy, q) {
-			return true
-		}
-	}
-	return false
-}
-
-func isSameBuild(p, q *fsmpb.Proxy) bool { return p.Build == q.Build && p.Extensions == q.Extensions }
 
 func (j *Judgement) rollBackLoop(p restarted) {
 	times := "twice"

@@ -4,9 +4,9 @@
 // restart loop is held on the fleet's baseline, which normally lacks the accused changes:
 //
 //	role         the proxy          result
-//	held         restarts twice     excused, or unexplained if the baseline has accused changes
+//	held         keeps restarting   excused, or unexplained if the baseline has accused changes
 //	held         stays up           retried: it gets the changes again
-//	retried      keeps restarting   the fleet rolls back
+//	retried      keeps restarting   the fleet rolls back, or the experiment is repeated once
 //	retried      stays up           cleared: the restarts were a coincidence
 //	released     restarts           held again
 //	released     stays up           cleared
@@ -30,10 +30,11 @@ import (
 const (
 	// loopRestarts make a loop. One less is enough if no newer revision could be the fix.
 	loopRestarts = 3
-	// controlRestarts end a hold. The first process may have received the change before the hold.
-	controlRestarts = 2
+	// controlRestarts end a hold. The first process may have received the change before the hold, and one
+	// more restart may be a planned one. A proxy that was restarting before the change needs one less.
+	controlRestarts = 3
 	// retryRestarts is the least number of restarts after a retry that roll the fleet back. A proxy that
-	// crashes at random also stays up for a while at times, so each sign of that requires one more.
+	// crashes at random also stays up for a while at times, so each earlier restart requires one more.
 	retryRestarts, maxRetryRestarts = 2, 7
 	// sickRestarts without the accused changes suggest that a proxy has a problem of its own.
 	sickRestarts = 2

@@ -44,22 +44,38 @@ func (j *Judgement) isOver(s *subject, p *fsmpb.Proxy) bool {
 
 // reviewHeld ends the hold of a proxy that keeps restarting with the baseline.
 func (j *Judgement) reviewHeld(s *subject, p *fsmpb.Proxy) {
-	baseline := fsm.Baseline(j.f)
-	if countRestarts(p, s.Since, 1, baseline) < controlRestarts {
-		return
+	required := controlRestarts
+	if looksSick(s) {
+		required--
 	}
+	if j.heldRestarts(s, p) >= required {
+		j.giveUp(s)
+	}
+}
+
+// heldRestarts returns how often a held proxy has restarted with the baseline.
+func (j *Judgement) heldRestarts(s *subject, p *fsmpb.Proxy) int {
+	return countRestarts(p, s.Since, 1, fsm.Baseline(j.f))
+}
+
+// retry gives a held proxy the accused changes again. If one of its processes has ended without ever
+// having them, it may be sick and have stayed up by chance.
+func (j *Judgement) retry(s *subject) {
+	next := j.assign(s, retried)
+	if j.heldRestarts(s, j.proxy(s)) > 1 {
+		next.EarlierRestarts++
+	}
+}
+
+// giveUp ends the experiment with a proxy that the baseline does not help. That clears the accused
+// changes only if the baseline lacks them, or if the proxy was already restarting before them.
+func (j *Judgement) giveUp(s *subject) {
+	baseline := fsm.Baseline(j.f)
 	if baseline < s.FirstAccused || looksSick(s) {
 		j.assign(s, excused)
 		return
 	}
-	// The first restart may have been a planned one, so the suspects extend to the last before the hold.
-	lastSuspect := s.LastAccused
-	for _, x := range p.RecentRestarts {
-		if x.At <= s.Since {
-			lastSuspect = max(lastSuspect, x.Revision)
-		}
-	}
-	j.assign(s, unexplained).LastAccused = min(lastSuspect, baseline)
+	j.assign(s, unexplained).LastAccused = min(s.LastAccused, baseline)
 }
 
 // reviewReleased holds a proxy again if the write that has released it was no fix.
@@ -122,7 +138,7 @@ func (j *Judgement) judgeUptimes() {
 	}
 	// The proxy that can give a result soonest is retried first.
 	slices.SortStableFunc(due, func(a, b *subject) int {
-		return cmp.Or(cmp.Compare(a.RequiredRestarts, b.RequiredRestarts), cmp.Compare(a.Window, b.Window))
+		return cmp.Or(cmp.Compare(a.EarlierRestarts, b.EarlierRestarts), cmp.Compare(a.Window, b.Window))
 	})
 	for _, s := range due {
 		switch {
@@ -170,6 +186,9 @@ func (j *Judgement) mayRetry(s *subject) bool {
 	if j.hasFailed(s.LastAccused) {
 		return false
 	}
+	if s.Repeated {
+		return true
+	}
 	isPioneerDue := true
 	for _, other := range j.subjects() {
 		if other.Role == cleared && other.Since > s.Since {
@@ -182,17 +201,4 @@ func (j *Judgement) mayRetry(s *subject) bool {
 		}
 	}
 	return isPioneerDue
-}
-
-// retry gives a held proxy the accused changes again. The more proxies of a fleet are sick, the more
-// likely this one is sick too, and has stayed up by chance.
-func (j *Judgement) retry(s *subject) {
-	const maxExtra = 2
-	extra := uint32(0)
-	for _, other := range j.subjects() {
-		if other.Role == excused {
-			extra = min(extra+1, maxExtra)
-		}
-	}
-	j.assign(s, retried).RequiredRestarts = min(s.RequiredRestarts+extra, maxRetryRestarts)
 }

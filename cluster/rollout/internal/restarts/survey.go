@@ -109,8 +109,8 @@ func (j *Judgement) evidenceOf(p *fsmpb.Proxy, s *subject) []*fsmpb.Restart {
 
 // history returns how often a proxy has recently restarted before its evidence began. The restarts that
 // have led to a rollback count only if they have continued afterwards.
-func (j *Judgement) history(p restarted) int {
-	all, sinceRollback := 0, 0
+func (j *Judgement) history(p restarted) uint32 {
+	var all, sinceRollback uint32
 	for _, x := range p.RecentRestarts {
 		if x.Ignored || x.At >= p.evidence[0].At || j.age(x.At) >= historyTime {
 			continue
