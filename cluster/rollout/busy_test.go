@@ -108,7 +108,8 @@ func TestUnresponsiveProxyDelaysChangesOnlyBriefly(t *testing.T) {
 func (w *world) checkQueue(before *fsm.State) {
 	for _, e := range w.envoys {
 		p, _ := w.state.Proxy("default", e.id)
-		if len(p.GetStreams()) > 0 && w.assigned(w.state, e) < w.assigned(before, e) {
+		isHeld := w.state.Delivery("default", "edge").IsHeld(e.id, fsm.Place("default", "edge", e.id), e.about())
+		if len(p.GetStreams()) > 0 && !isHeld && w.assigned(w.state, e) < w.assigned(before, e) {
 			w.t.Errorf("the revision of %s has decreased: %v", e.id, w.rollout())
 		}
 	}

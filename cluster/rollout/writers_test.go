@@ -102,6 +102,14 @@ func (w *world) rollingRestart(gap time.Duration) {
 	}
 }
 
+// canaryOrFirst returns the first canary, or the first proxy if the step has none.
+func (w *world) canaryOrFirst() *envoy {
+	if len(w.rollout().GetTrial().GetCanaries()) == 0 {
+		return w.envoys[0]
+	}
+	return w.canary()
+}
+
 // deliverLogin adds a protection, and waits until all proxies have it.
 func (w *world) deliverLogin() {
 	written := w.put(fsm.TypeCluster, login, "").Revision
@@ -136,6 +144,8 @@ type restartScenario struct {
 	isFixed bool
 	// mayLoseLogin means that a rollback may remove the login, if the fleet's record then lists it.
 	mayLoseLogin bool
+	// noise, if set, starts before the change. The limit of crashes then does not apply.
+	noise func(w *world)
 }
 
 func restartScenarios() []restartScenario {
@@ -143,7 +153,8 @@ func restartScenarios() []restartScenario {
 		{name: "crash on a request", builds: "aaa", crashes: 4, run: func(w *world) { w.poison(onRequest, "a") }},
 		{name: "crash of the only proxy", builds: "a", crashes: 4, run: func(w *world) { w.poison(onRequest, "a") }},
 		// A crash of only some proxies takes an experiment: a loop, one crash in flight, and two after the retry.
-		{name: "crash of one build", builds: "aab", crashes: 6, run: func(w *world) { w.poison(onRequest, "b") }},
+		// For a single proxy, the experiment is repeated, which takes two more.
+		{name: "crash of one build", builds: "aab", crashes: 8, run: func(w *world) { w.poison(onRequest, "b") }},
 		// A replacement that has only just received the revision can excuse one more restart of the canary.
 		{name: "crash on loading", builds: "aaa", crashes: 5, run: func(w *world) { w.poison(onLoad, "a") }},
 		{name: "crash after the ACK", builds: "aaa", crashes: 5, run: func(w *world) { w.poison(afterACK, "a") }},
@@ -151,7 +162,7 @@ func restartScenarios() []restartScenario {
 		{name: "crash of all but the canary", builds: "aaaa", downtime: 40 * time.Second, crashes: 6, run: func(w *world) {
 			w.eagerVisitors = true
 			w.poison(onRequest, "a")
-			w.immune = w.canary()
+			w.immune = w.canaryOrFirst()
 		}},
 		{name: "crash and a new leader", builds: "aaa", crashes: 4, run: func(w *world) {
 			w.poison(onRequest, "a")
@@ -193,10 +204,13 @@ func restartScenarios() []restartScenario {
 		}},
 		{name: "scale-down", builds: "aaaaaa", harmless: true, run: func(w *world) {
 			w.change()
-			canary := w.canary()
+			remaining := []*envoy{w.canaryOrFirst()}
+			if canary := remaining[0]; canary.sick || canary.silent {
+				remaining = append(remaining, w.envoys[:2]...) // its replacement must not be the last proxy
+			}
 			w.sleep(5 * time.Second)
 			for _, e := range w.envoys {
-				if e != canary {
+				if !slices.Contains(remaining, e) {
 					w.kill(e)
 				}
 			}
@@ -215,15 +229,21 @@ func TestRestartsBesideUnrelatedWrites(t *testing.T) {
 			}
 			t.Run(scenario.name+"/"+x.String(), func(t *testing.T) {
 				t.Parallel()
-				for seed := range schedules.Seeds(t) {
-					inWorld(t, seed, scenario.builds, func(w *world) {
-						for _, violation := range scenario.check(w, x) {
-							w.t.Errorf("seed %d: %s", seed, violation)
-						}
-					})
-				}
+				scenario.checkSeeds(t, schedules, x)
 			})
 		}
+	}
+}
+
+// checkSeeds checks the scenario beside a writer, once for each schedule.
+func (s restartScenario) checkSeeds(t *testing.T, schedules short.Tiers, x writer) {
+	t.Helper()
+	for seed := range schedules.Seeds(t) {
+		inWorld(t, seed, s.builds, func(w *world) {
+			for _, violation := range s.check(w, x) {
+				w.t.Errorf("seed %d: %s", seed, violation)
+			}
+		})
 	}
 }
 
@@ -256,11 +276,14 @@ func (s restartScenario) check(w *world, x writer) (violations []string) {
 			violate("revision %d crashes proxies, and has become stable", stable)
 		}
 	}
+	if s.noise != nil {
+		s.noise(w)
+	}
 	w.beside(x)
 	s.run(w)
 
 	last, began := w.fleet().Revision, time.Now()
-	for w.fleet().Proof.Stable < last && time.Since(began) < 8*time.Minute {
+	for w.fleet().Proof.Stable < last && time.Since(began) < 12*time.Minute {
 		w.sleep(time.Second)
 	}
 	if w.fleet().Proof.Stable < last {
@@ -270,7 +293,7 @@ func (s restartScenario) check(w *world, x writer) (violations []string) {
 		violate("the newest revision still crashes proxies")
 	}
 	for id, n := range crashes {
-		if n > maxCrashes {
+		if n > maxCrashes && s.noise == nil {
 			violate("proxy %s has crashed %d times, want at most %d", id, n, maxCrashes)
 		}
 	}

@@ -1,0 +1,251 @@
+package rollout
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/short"
+)
+
+// The tests in this file measure both error rates of the judgement of restarts, and compare them with
+// those of the previous feature level. docs/reference/benchmarks.md has the results of the soak tier.
+
+// noisyFleet is a fleet amid all kinds of noise that its size allows. A tenth of it has the build "b".
+type noisyFleet int
+
+// noisyFleets returns the sizes to test. The largest is too costly for -short and for the race detector.
+func noisyFleets() []noisyFleet {
+	if testing.Short() || short.Racing() {
+		return []noisyFleet{1, 2, 3, 20}
+	}
+	return []noisyFleet{1, 2, 3, 20, 500}
+}
+
+func (n noisyFleet) builds() string {
+	few := max(1, int(n)/10)
+	return strings.Repeat("b", few) + strings.Repeat("a", int(n)-few)
+}
+
+// sick returns how many proxies crash for reasons of their own.
+func (n noisyFleet) sick() int {
+	switch {
+	case n == 1:
+		return 0
+	case n < 20:
+		return 1
+	default:
+		return max(2, int(n)/50)
+	}
+}
+
+// schedules returns the number of runs. Those of a large fleet take much longer.
+func (n noisyFleet) schedules() short.Tiers {
+	if n > 20 {
+		return short.Tiers{Full: 1, Soak: 8}
+	}
+	return short.Tiers{Quick: 1, Race: 1, Full: 4, Soak: 40}
+}
+
+// run starts the noise, and a writer if busy is true, and then calls a test.
+// The seed decides how sick the proxies are.
+func (n noisyFleet) run(t *testing.T, level uint32, seed uint64, busy bool, test func(w *world)) {
+	t.Helper()
+	inWorldAt(t, level, seed, n.builds(), func(w *world) {
+		w.afterCrash = w.restartAfter(3 * time.Second)
+		uptimes := []time.Duration{10 * time.Second, 30 * time.Second, time.Minute, 3 * time.Minute}
+		for i, e := range w.envoys[int(n)-n.sick():] {
+			w.sicken(e, uptimes[(int(seed%4)+i)%4])
+		}
+		start := w.between(0, 15*time.Minute)
+		for i, e := range w.envoys {
+			w.after(start+time.Duration(i)*time.Minute/time.Duration(n), func() { w.restart(e) })
+		}
+		w.keepCutting()
+		if n >= 20 {
+			w.keepReplacing(w.add("a"))
+			slow := w.envoys[int(n)/2]
+			slow.silent = true
+		}
+		if busy {
+			w.beside(writer{writesClusters, 10 * time.Second})
+		}
+		test(w)
+	})
+}
+
+// undoneWrites counts the rollbacks from now on, and the revisions that they undo.
+type undoneWrites struct{ rollbacks, revisions uint64 }
+
+func (w *world) countUndone() *undoneWrites {
+	undone := &undoneWrites{}
+	w.observe = func(before *fsm.State, _ *fsmpb.Command) {
+		was, _ := before.Fleet("default", "edge")
+		newest, _ := w.state.Revision("default", "edge", 0)
+		if was.Revision != newest.Info.Revision && newest.Info.Undo != nil {
+			undone.rollbacks++
+			undone.revisions += was.Revision - newest.Info.RollbackOf
+		}
+	}
+	return undone
+}
+
+// rate is a number of errors among some trials.
+type rate struct{ errors, trials uint64 }
+
+func (r *rate) add(other rate) {
+	r.errors += other.errors
+	r.trials += other.trials
+}
+
+func (r *rate) percent() float64 { return 100 * float64(r.errors) / float64(max(r.trials, 1)) }
+
+// undoneRate returns the share of good changes that are undone during 20 minutes.
+func (n noisyFleet) undoneRate(t *testing.T, level uint32) (total rate) {
+	t.Helper()
+	var rollbacks, runs uint64
+	for seed := range n.schedules().Seeds(t) {
+		n.run(t, level, seed, true, func(w *world) {
+			undone, first := w.countUndone(), w.fleet().Revision
+			w.sleep(20 * time.Minute)
+			total.add(rate{errors: undone.revisions, trials: w.fleet().Revision - first - undone.rollbacks})
+			rollbacks += undone.rollbacks
+			runs++
+		})
+	}
+	t.Logf("%d proxies, level %d: %d rollbacks in %d runs undo %.1f %% of the good changes",
+		n, level, rollbacks, runs, total.percent())
+	return total
+}
+
+// A single rollback undoes many changes, so only the sum over all fleets is steady enough for a limit.
+func TestErrorRatesOfGoodChanges(t *testing.T) {
+	t.Parallel()
+	var before, now rate
+	for _, fleet := range noisyFleets() {
+		before.add(fleet.undoneRate(t, fsm.LevelSpans))
+		now.add(fleet.undoneRate(t, fsm.SupportedLevel))
+	}
+	if now.percent() > 5 || now.errors*5 > before.errors {
+		t.Errorf("%.1f %% of the good changes were undone, and %.1f %% at the previous level", now.percent(), before.percent())
+	}
+}
+
+// crash is a change that crashes some builds after they have run it for some time.
+type crash struct {
+	builds string
+	uptime time.Duration
+}
+
+func (c crash) String() string {
+	if c.builds == "b" {
+		return fmt.Sprint("some crash after ", c.uptime)
+	}
+	return fmt.Sprint("all crash after ", c.uptime)
+}
+
+func crashesAfter(uptimes ...time.Duration) (crashes []crash) {
+	for _, uptime := range uptimes {
+		crashes = append(crashes, crash{"ab", uptime}, crash{"b", uptime})
+	}
+	return crashes
+}
+
+// try writes the change, and waits until it is stable or undone.
+func (c crash) try(w *world) (isUndone bool, after time.Duration) {
+	w.poison(c.uptime.String(), c.builds)
+	began := time.Now()
+	for w.isPoisoned(0) && !w.isPoisoned(w.fleet().Proof.Stable) && time.Since(began) < 30*time.Minute {
+		w.sleep(time.Second)
+	}
+	return !w.isPoisoned(0), time.Since(began)
+}
+
+// missedRate returns how often a crashing change becomes stable. Half of the runs have a writer.
+func (n noisyFleet) missedRate(t *testing.T, level uint32, c crash) (total rate) {
+	t.Helper()
+	var delays []time.Duration
+	for seed := range n.schedules().Seeds(t) {
+		n.run(t, level, seed, seed%8 < 4, func(w *world) {
+			w.sleep(w.between(0, 5*time.Minute))
+			total.trials++
+			if isUndone, after := c.try(w); isUndone {
+				delays = append(delays, after.Round(time.Second))
+			} else {
+				total.errors++
+			}
+		})
+	}
+	slices.Sort(delays)
+	t.Logf("%d proxies, %v, level %d: %d of %d missed; the others were undone after %v",
+		n, c, level, total.errors, total.trials, delays)
+	return total
+}
+
+func TestErrorRatesOfBadChanges(t *testing.T) {
+	t.Parallel()
+	// A crash after the bake time is only caught by accident, so its rate has no limit.
+	limits := map[time.Duration]float64{3 * time.Second: 10, 40 * time.Second: 20, 3 * time.Minute: 100}
+	for uptime, limit := range limits {
+		t.Run(uptime.String(), func(t *testing.T) {
+			t.Parallel()
+			var before, now rate
+			for _, fleet := range noisyFleets() {
+				for _, c := range crashesAfter(uptime) {
+					before.add(fleet.missedRate(t, fsm.LevelSpans, c))
+					now.add(fleet.missedRate(t, fsm.SupportedLevel, c))
+				}
+			}
+			if now.errors > 1 && now.percent() > limit {
+				t.Errorf("%.0f %% of the bad changes were missed, and %.0f %% at the previous level", now.percent(), before.percent())
+			}
+		})
+	}
+}
+
+// Amid noise, the previous level undoes some bad changes only by accident. The exact comparison therefore
+// has no noise.
+func TestCrashesThatThePreviousLevelUndoesAreStillUndone(t *testing.T) {
+	t.Parallel()
+	schedules := short.Tiers{Full: 1, Soak: 10}
+	fleets := []noisyFleet{3, 20, 1, 2, 40}
+	if testing.Short() || short.Racing() {
+		fleets = fleets[:1]
+	}
+	crashes := crashesAfter(3*time.Second, 20*time.Second, 40*time.Second, 50*time.Second, 90*time.Second)
+	for _, fleet := range fleets {
+		for _, c := range crashes {
+			t.Run(fmt.Sprintf("%d proxies/%v", fleet, c), func(t *testing.T) {
+				t.Parallel()
+				for seed := range schedules.Seeds(t) {
+					c.compareLevels(t, seed, fleet.builds())
+				}
+			})
+		}
+	}
+}
+
+// compareLevels tries the change with several strategies and writers.
+func (c crash) compareLevels(t *testing.T, seed uint64, builds string) {
+	t.Helper()
+	for _, preset := range []string{"prove", "canary", "now"} {
+		for _, x := range []writer{{}, {writesClusters, 10 * time.Second}, {writesClusters, 2 * time.Minute}} {
+			isUndone := func(level uint32) (result bool) {
+				inWorldAt(t, level, seed, builds, func(w *world) {
+					w.setStrategy(fsm.Preset(preset))
+					w.afterCrash = w.restartAfter(oneOf(w, time.Second, 3*time.Second, 10*time.Second))
+					w.beside(x)
+					result, _ = c.try(w)
+				})
+				return result
+			}
+			if isUndone(fsm.LevelSpans) && !isUndone(fsm.SupportedLevel) {
+				t.Errorf("%s, %v, seed %d: the change is no longer undone", preset, x, seed)
+			}
+		}
+	}
+}
