@@ -63,7 +63,9 @@ var limitSections = []struct {
 		"fsm.pastContents", "fsm.pastHours", "--proxy-retention",
 		"fsm.maxRecentEvents", "--archive-replay-window", "fsm.defaultMaxOutboxBytes",
 	}},
-	{"Rollouts", []string{"xds/session.maxIgnoredSecrets", "api/internal/revert.maxSearchedRevisions"}},
+	{"Rollouts", []string{
+		"xds/session.maxIgnoredSecrets", "api/internal/revert.maxSearchedRevisions", "fsm.MaxSubjects",
+	}},
 	{"Proxies", []string{"xds.Config.MaxNames", "xds.Config.MaxRecvMsgSize"}},
 	{"Certificate orders", []string{"cluster/certificates.maxRunningPerTenant", "cluster/certificates.maxRunning"}},
 	{"Live traffic", []string{
