@@ -84,6 +84,9 @@ func overtime(r *fsmpb.Rollout, now int64) int64 {
 func (s *State) deliveredAt(f *fsmpb.Fleet, id string, at int64) *fsmpb.Rollout {
 	p, _ := s.Proxy(f.Tenant, id)
 	place := Place(f.Tenant, f.Name, id)
+	if s.delivery(f).IsHeld(id, place, p) && SubjectOf(f.Experiment, id).Since <= at {
+		return nil // it had the baseline, whatever the steps say
+	}
 	rollouts := slices.Collect(s.Rollouts(f.Tenant, f.Name))
 	for n, r := range rollouts {
 		if r.To <= f.Proof.Stable || r.State == fsmpb.Rollout_DEGRADED && r.EndedAt < at {

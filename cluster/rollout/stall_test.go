@@ -178,3 +178,17 @@ func TestStalls(t *testing.T) {
 		})
 	}
 }
+
+func TestStallOfAHeldProxyIsNoEvidence(t *testing.T) {
+	scripted(t, "aaa", func(w *world) {
+		w.enrol()
+		undone, e := w.countUndone(), w.envoys[2]
+		w.change()
+		w.keepKilling(e, 10*time.Second)
+		w.untilRole(e, held)
+		e.sick = false
+		w.stall(e, 68*time.Second, true)
+		w.untilStable(6*time.Minute, 2)
+		w.wantNoRollback(undone)
+	})
+}
