@@ -213,6 +213,22 @@ func TestExperimentRollsBack(t *testing.T) {
 	}
 }
 
+func TestVerdictDecidesWhetherASecondRollbackKeepsAProtection(t *testing.T) {
+	t.Parallel()
+	for protects, target := range map[bool]uint64{true: 2, false: 1} {
+		m := rollingAt(t, fsm.LevelExperiments, 3)
+		m.deliverProtection()
+		m.complete("3")
+		m.ok(m.accuse(3))
+		m.wantRollbackTo(2)
+		m.complete("5")
+		c := m.accuse(5)
+		verdictOf(c).Protects = protects
+		m.ok(c)
+		m.wantRollbackTo(target)
+	}
+}
+
 func TestExperimentRestartsTheBakeTime(t *testing.T) {
 	t.Parallel()
 	m := rollingAt(t, fsm.LevelExperiments, 3)

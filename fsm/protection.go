@@ -63,6 +63,11 @@ func (t *transition) crashTarget(f *fsmpb.Fleet, accused uint64) uint64 {
 	if f.Proof.KeptProtection {
 		return f.Proof.Stable
 	}
+	return t.protectedBefore(f, accused)
+}
+
+// protectedBefore returns the newest protected revision that precedes another one, or else the stable one.
+func (t *transition) protectedBefore(f *fsmpb.Fleet, accused uint64) uint64 {
 	for _, n := range slices.Backward(protectedWithin(f.Proof, f.Proof.Stable, accused-1)) {
 		if _, kept := t.Revision(f.Tenant, f.Name, n); kept {
 			return n

@@ -97,6 +97,9 @@ func (j *Judgement) judgeFailedRetry(s *subject, p restarted) {
 	wasPrompt := p.last().At-s.Since <= s.Window/3
 	if s.Repeated || wasPrompt || j.hasHelpedSeveral() {
 		j.rollBack(p, s.LastAccused, fmt.Sprintf("proxy %q keeps restarting with the change", p.Id))
+		if j.Verdict != nil {
+			j.Verdict.Protects = true // nothing accuses the baseline, whatever earlier rollbacks have tried
+		}
 		return
 	}
 	again := j.assign(s, held)
