@@ -95,7 +95,9 @@ func (j *Judgement) judgeFailedRetry(s *subject, p restarted) {
 		return
 	}
 	wasPrompt := p.last().At-s.Since <= s.Window/3
-	if s.Repeated || wasPrompt || j.hasHelpedSeveral() {
+	mostProxiesLoop := j.countLooping() > max(1, j.connected/2)
+	isConclusive := wasPrompt || mostProxiesLoop || j.hasHelpedSeveral()
+	if s.Repeated || isConclusive {
 		j.rollBack(p, s.LastAccused, fmt.Sprintf("proxy %q keeps restarting with the change", p.Id))
 		if j.Verdict != nil {
 			j.Verdict.Protects = true // nothing accuses the baseline, whatever earlier rollbacks have tried
