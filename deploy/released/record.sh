@@ -81,7 +81,7 @@ api() {
 }
 # envoy ID FLEET [OPTION...]: connects a proxy.
 envoy() {
-  mkdir "$work/$1"
+  mkdir -p "$work/$1"
   ecpctl bootstrap "$1" --fleet "$2" "${@:3}" >"$work/$1/bootstrap.yaml"
   "$ENVOY" --config-path "$work/$1/bootstrap.yaml" --disable-hot-restart --concurrency 1 --drain-time-s 1 >"$work/$1/log" 2>&1 &
   envoys+=($!)
@@ -466,6 +466,26 @@ if [ "$level" -ge 34 ]; then # A new proxy replaces one that has run for at leas
 fi
 if [ "$level" -ge 35 ]; then # This rollout awaits approval.
   ecpctl rollout pause --keep --fleet staging
+fi
+if [ "$level" -ge 36 ]; then # A proxy restarts twice, and is held until the change is aborted.
+  api PUT /api/v1/tenants/default/fleets/looping '{"settings": {"strategy": {"steps": [{"percent": 100}], "bake": "1h"}}}'
+  sample "$third" | apply looping -m "first of looping"
+  envoy steady looping
+  envoy sick looping
+  within 60 "the proxies of looping are connected" connected default 8
+  sample "$third" | apply looping --wait=healthy
+  sample "$third" 's/timeout: 15s/timeout: 5s/' | apply looping -m "is accused" --wait=1m
+  sick() { ecpctl proxies get sick -o json | jq -e "$1" >"$work/sick.json"; }
+  for restarts in 1 2; do
+    within 60 "the proxy has the change" sick '.revision == 2'
+    kill -KILL "${envoys[-1]}"
+    unset 'envoys[-1]'
+    envoy sick looping
+    within 60 "the restart is recorded" sick ".restarts | length == $restarts"
+  done
+  within 60 "the proxy is held" sick '.restart_role.name == "held"'
+  ecpctl rollout abort --fleet looping
+  within 60 "the proxy has no role" sick '.restart_role == null'
 fi
 as carol viewer
 if ecpctl create tenant refused; then die "a viewer may create tenants"; fi
