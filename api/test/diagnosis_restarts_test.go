@@ -119,6 +119,22 @@ func TestRestartingProxyIsListedOnce(t *testing.T) {
 	})
 }
 
+func TestUndoneSuspectsDoNotHideALostProxy(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const lost = "warning ProxiesLost edge"
+		p, ids := newRestartingFleet(t, 2)
+		p.giveRole(fsmpb.Experiment_Subject_UNEXPLAINED, 2, 2, ids[0])
+		p.depart(ids[0])
+		time.Sleep(time.Minute)
+		p.get(problemsPath).lists(restartAlarm, lost)
+
+		p.post(fleetPath+"/rollback", `{"to":1}`).is(201)
+		p.deliverNewest()
+		p.get(problemsPath).lists(lost)
+	})
+}
+
 func TestCrashOfAnExcusedProxyIsOnlyANote(t *testing.T) {
 	t.Parallel()
 	x := newInstallation(t)

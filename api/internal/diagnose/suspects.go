@@ -48,7 +48,7 @@ func (t *tenantCheckup) checkUnexplained(ctx context.Context, f *restartingFleet
 		suspects.last = max(suspects.last, accused.last)
 		open = append(open, row)
 	}
-	t.addRestarting(f, diagnosis.Note, undone, "the suspected revisions have since been undone")
+	t.addRestarting(f, diagnosis.Note, t.withoutLost(undone), "the suspected revisions have since been undone")
 	if len(open) == 0 {
 		return
 	}
