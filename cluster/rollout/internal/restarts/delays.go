@@ -16,8 +16,10 @@ func (j *Judgement) isAwaited(s *subject) bool {
 	if !isTested(s) || j.age(s.AccusedAt) >= j.delayLimit() {
 		return false
 	}
-	// A retried proxy may be away because the change has crashed it again.
-	return s.Role == retried || !j.isGone(j.proxy(s))
+	// A proxy that the changes have crashed can be away for long: Kubernetes backs off for five minutes.
+	p := j.proxy(s)
+	mayBackOff := p != nil && mayHaveCrashed(p)
+	return s.Role == retried || mayBackOff || !j.isGone(p)
 }
 
 // DelaysStability reports whether the baking revision, whose bake time has ended, must still wait for
@@ -32,6 +34,9 @@ func (j *Judgement) DelaysStability() (waits bool, unconfirmed []string) {
 	}
 	accusesBaking := func(s *subject) bool { return s.FirstAccused <= j.f.Proof.Baking && j.isAwaited(s) }
 	if slices.ContainsFunc(j.subjects(), accusesBaking) || j.awaitsWave() {
+		return true, nil
+	}
+	if slices.ContainsFunc(j.restarted, j.isBackingOff) {
 		return true, nil
 	}
 	if overtime >= returnTime {
@@ -52,6 +57,14 @@ func (j *Judgement) DelaysStability() (waits bool, unconfirmed []string) {
 		}
 	}
 	return false, unconfirmed
+}
+
+// isBackingOff reports whether a proxy has restarted repeatedly with the baking revision's changes, and has
+// left again. Its next restart may begin an experiment, however late it comes.
+func (j *Judgement) isBackingOff(p restarted) bool {
+	isAccusing := p.isRepeated() && p.evidence[0].Revision <= j.f.Proof.Baking
+	hasCrashed := len(p.Streams) == 0 && j.isUnproven(p.LastOffered) && mayHaveCrashed(p.Proxy)
+	return isAccusing && hasCrashed && j.age(p.last().At) < j.delayLimit()
 }
 
 // awaitsWave reports whether a tenth of the fleet has restarted, and those proxies have not all stayed up

@@ -45,7 +45,7 @@ func Judge(st *fsm.State, f *fsmpb.Fleet, bake time.Duration, now time.Time) *Ju
 	j.surveyProxies()
 
 	// Each stage expects the changes of the previous ones in the state.
-	for _, stage := range []func(){j.reviewSubjects, j.judgeLoops, j.judgeUptimes} {
+	for _, stage := range []func(){j.reviewSubjects, j.judgeRetries, j.judgeLoops, j.judgeUptimes} {
 		stage()
 		if j.Verdict == nil && (len(j.changes) > 0 || j.rebake) {
 			j.Verdict = j.record()

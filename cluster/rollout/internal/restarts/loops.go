@@ -14,12 +14,8 @@ import (
 func (j *Judgement) judgeLoops() {
 	isWidespread := j.isWidespread()
 	for _, p := range j.restarted {
-		switch s := j.subject(p.Id); {
-		case s.GetRole() == retried:
-			if j.hasFailedRetry(s, p) {
-				j.judgeFailedRetry(s, p)
-			}
-		case !p.isRepeated():
+		switch {
+		case j.subject(p.Id).GetRole() == retried || !p.isRepeated():
 		case isWidespread && j.isFast(p):
 			j.rollBackLoop(p)
 		case j.loops(p):
@@ -74,6 +70,23 @@ func (j *Judgement) isWidespread() bool {
 // looksSick reports whether a subject had restarted repeatedly before the accused changes.
 func looksSick(s *subject) bool { return s.EarlierRestarts >= sickRestarts }
 
+// judgeRetries judges the retried proxies, including those that have not returned from their first crash.
+func (j *Judgement) judgeRetries() {
+	for _, s := range j.subjects() {
+		if s.Role != retried {
+			continue
+		}
+		record := j.proxy(s)
+		p := restarted{record, j.evidenceOf(record, s)}
+		if j.hasFailedRetry(s, p) {
+			j.judgeFailedRetry(s, p)
+		}
+		if j.Verdict != nil {
+			return
+		}
+	}
+}
+
 // hasFailedRetry reports whether a retried proxy has restarted often enough to convict the changes.
 func (j *Judgement) hasFailedRetry(s *subject, p restarted) bool {
 	required := min(retryRestarts+int(s.EarlierRestarts), maxRetryRestarts)
@@ -94,7 +107,7 @@ func (j *Judgement) judgeFailedRetry(s *subject, p restarted) {
 		j.giveUp(s) // a single proxy must not remove a delivered protection
 		return
 	}
-	wasPrompt := p.last().At-s.Since <= s.Window/3
+	wasPrompt := len(p.evidence) > 0 && p.last().At-s.Since <= s.Window/3
 	mostProxiesLoop := j.countLooping() > max(1, j.connected/2)
 	isConclusive := wasPrompt || mostProxiesLoop || j.hasHelpedSeveral()
 	if s.Repeated || isConclusive {

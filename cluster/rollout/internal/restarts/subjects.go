@@ -11,7 +11,7 @@ import (
 )
 
 // reviewSubjects forgets the subjects that need no role any more, and judges the restarts of the others.
-// Those of retried proxies are left to judgeLoops.
+// Those of retried proxies are left to judgeRetries.
 func (j *Judgement) reviewSubjects() {
 	for _, s := range j.subjects() {
 		switch p := j.proxy(s); {
