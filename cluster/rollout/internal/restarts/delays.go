@@ -13,7 +13,7 @@ func (j *Judgement) delayLimit() time.Duration { return maxDelay + delayedBakes*
 
 // isAwaited reports whether the accused revisions still wait for the result of a subject's experiment.
 func (j *Judgement) isAwaited(s *subject) bool {
-	if !isTested(s) || j.age(s.AccusedAt) >= j.delayLimit() {
+	if !isTested(s) || j.isOverdue(s) || j.age(s.AccusedAt) >= j.delayLimit() {
 		return false
 	}
 	// A proxy that the changes have crashed can be away for long: Kubernetes backs off for five minutes.

@@ -13,7 +13,8 @@
 //	excused      stops restarting   forgotten
 //	unexplained  stops restarting   forgotten
 //
-// If the crash is widespread, the fleet rolls back without the experiment.
+// If the crash is widespread, the fleet rolls back without the experiment. If the accused changes become
+// stable at their deadline, an unfinished experiment continues, and a proxy that keeps restarting is unexplained.
 //
 // A judgement depends only on the state and the time, so a new leader continues an experiment. Apply
 // knows none of the thresholds below, so a later version can change them. TestErrorRates in package

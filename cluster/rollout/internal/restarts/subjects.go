@@ -19,6 +19,8 @@ func (j *Judgement) reviewSubjects() {
 			j.forget(s.Proxy)
 		case s.Role == held:
 			j.reviewHeld(s, p)
+		case s.Role == retried && j.isOverdue(s):
+			j.reviewOverdueRetry(s, p)
 		case s.Role == released:
 			j.reviewReleased(s, p)
 		case s.Role == unexplained:
@@ -37,8 +39,23 @@ func (j *Judgement) isOver(s *subject, p *fsmpb.Proxy) bool {
 	case s.Role == cleared:
 		wasEvidence := func(x *fsmpb.Restart) bool { return x.At <= s.Since && x.Revision > j.f.Proof.Stable }
 		return !slices.ContainsFunc(p.RecentRestarts, wasEvidence)
+	case j.isOverdue(s):
+		undo, _ := j.undoOf(s) // a rollback to the stable revision is stable immediately
+		hasLeft := len(p.Streams) == 0 && j.reached(p.ChangedAt, excuseTime)
+		return undo != nil || hasLeft || looksSick(s)
 	default:
-		return !j.isUnproven(s.LastAccused)
+		return j.isUndone(s.LastAccused)
+	}
+}
+
+// isOverdue reports whether a subject's accused revisions have become stable before its experiment had a
+// result. It is too late for a rollback, but the experiment continues, so that the status can name them.
+func (j *Judgement) isOverdue(s *subject) bool { return s.LastAccused <= j.f.Proof.Stable }
+
+// reviewOverdueRetry ends a retry whose restarts are no evidence any more, because their revision is stable.
+func (j *Judgement) reviewOverdueRetry(s *subject, p *fsmpb.Proxy) {
+	if countRestarts(p, s.Since, s.FirstAccused, math.MaxUint64) >= retryRestarts {
+		j.giveUp(s)
 	}
 }
 
@@ -68,10 +85,11 @@ func (j *Judgement) retry(s *subject) {
 }
 
 // giveUp ends the experiment with a proxy that the baseline does not help. That clears the accused
-// changes only if the baseline lacks them, or if the proxy was already restarting before them.
+// changes only if the baseline lacks them, or if the proxy has also restarted repeatedly without them.
 func (j *Judgement) giveUp(s *subject) {
 	baseline := fsm.Baseline(j.f)
-	if baseline < s.FirstAccused || looksSick(s) {
+	restartsWithout := countRestarts(j.proxy(s), s.Since, 1, s.FirstAccused-1)
+	if baseline < s.FirstAccused || looksSick(s) || restartsWithout >= sickRestarts {
 		j.assign(s, excused)
 		return
 	}
