@@ -113,7 +113,7 @@ func (j *Judgement) judgeFailedRetry(s *subject, p restarted) {
 	if s.Repeated || isConclusive {
 		j.rollBack(p, s.LastAccused, fmt.Sprintf("proxy %q keeps restarting with the change", p.Id))
 		if j.Verdict != nil {
-			j.Verdict.Protects = true // nothing accuses the baseline, whatever earlier rollbacks have tried
+			j.Verdict.Protects = hasClearedBaseline(s)
 		}
 		return
 	}
@@ -121,6 +121,10 @@ func (j *Judgement) judgeFailedRetry(s *subject, p restarted) {
 	again.Repeated = true
 	again.AccusedAt = p.last().At
 }
+
+// hasClearedBaseline reports whether a retried subject has stayed up on the baseline, whose protections
+// must then outlast any rollback. The last steady proxy is retried without that test.
+func hasClearedBaseline(s *subject) bool { return s.Since-s.AccusedAt >= heldWindows*s.Window }
 
 // hasHelpedSeveral reports whether a hold has helped several proxies, and far more than it has failed to help.
 func (j *Judgement) hasHelpedSeveral() bool {
