@@ -34,7 +34,9 @@ func (j *Judgement) isOver(s *subject, p *fsmpb.Proxy) bool {
 	switch {
 	case isIgnored(s):
 		// A fleet in which all proxies are ignored would have no protection against bad changes.
-		isAlone := j.lastPresent < j.now.UnixNano() && j.reached(j.lastPresent, returnTime)
+		// However, once its suspects are stable, an unexplained proxy's role is the only report of them.
+		isOnlyReport := s.Role == unexplained && j.isOverdue(s)
+		isAlone := !isOnlyReport && j.lastPresent < j.now.UnixNano() && j.reached(j.lastPresent, returnTime)
 		return isAlone || j.reached(fsm.StartedAt(p), max(excuseTime, heldWindows*time.Duration(s.Window)))
 	case s.Role == cleared:
 		wasEvidence := func(x *fsmpb.Restart) bool { return x.At <= s.Since && x.Revision > j.f.Proof.Stable }
@@ -48,8 +50,8 @@ func (j *Judgement) isOver(s *subject, p *fsmpb.Proxy) bool {
 	}
 }
 
-// isOverdue reports whether a subject's accused revisions have become stable before its experiment had a
-// result. It is too late for a rollback, but the experiment continues, so that the status can name them.
+// isOverdue reports whether a subject's accused revisions have become stable. It is then too late for a
+// rollback, but an unfinished experiment continues, so that the status can name them.
 func (j *Judgement) isOverdue(s *subject) bool { return s.LastAccused <= j.f.Proof.Stable }
 
 // reviewOverdueRetry ends a retry whose restarts are no evidence any more, because their revision is stable.
