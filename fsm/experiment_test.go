@@ -295,6 +295,25 @@ func TestProxiesThatAreSetAsideAreNoCanaries(t *testing.T) {
 	m.wantReached(first)
 }
 
+func TestSickCanariesSpendNoReplacement(t *testing.T) {
+	t.Parallel()
+	m := rollingAt(t, fsm.LevelExperiments, 5)
+	m.change("2")
+	first := m.rollout().Trial.Canaries[0]
+	m.assign(fsmpb.Experiment_Subject_HELD, first)
+	second := m.rollout().Trial.Replacement
+	m.assign(fsmpb.Experiment_Subject_EXCUSED, second)
+	trial := m.rollout().Trial
+	third := trial.Replacement
+	if trial.Replaced != first || third == second || !slices.Equal(trial.Canaries, []string{third}) {
+		t.Fatalf("the excused canary is not replaced: %v", trial)
+	}
+	m.assign(fsmpb.Experiment_Subject_UNEXPLAINED, first)
+	if trial := m.rollout().Trial; trial.Replaced != "" || !slices.Equal(trial.Canaries, []string{third}) {
+		t.Errorf("the replacement is not restored: %v", trial)
+	}
+}
+
 func TestHoldDoesNotSpreadAPausedChange(t *testing.T) {
 	t.Parallel()
 	m := rollingAt(t, fsm.LevelExperiments, 4)
