@@ -147,7 +147,7 @@ func (j *Judgement) judgeLoop(p restarted) {
 	s := j.accuse(p)
 	// After a rollback, the healthy proxies need some time until they are witnesses again.
 	mayBeSick := looksSick(s) || j.age(j.judgedUntil()) < returnTime
-	if j.hasWitness(p) || mayBeSick && j.hasAlternative(p) {
+	if j.hasWitness(p) || j.deservesReplacement(p) || mayBeSick && j.hasAlternative(p) {
 		j.admit(s, held)
 		return
 	}

@@ -56,6 +56,8 @@ const (
 const (
 	// steadyTime is the uptime from which a proxy does not count as crashing immediately.
 	steadyTime = 30 * time.Second
+	// canaryTime is a generous estimate of the uptime that a canary needs in a step without a bake time.
+	canaryTime = time.Second
 	// A window is the time for which a retried proxy must stay up. It is normally between minWindow and
 	// maxWindow, and never longer than slowestWindow or the bake time.
 	minWindow, maxWindow, slowestWindow = time.Minute, 2 * time.Minute, 15 * time.Minute

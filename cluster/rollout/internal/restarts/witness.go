@@ -31,6 +31,28 @@ func (j *Judgement) hasAlternative(p restarted) bool {
 	})
 }
 
+// deservesReplacement reports whether another canary should try the changes instead of p. That risks
+// nothing if p runs them for longer than its step requires, because without its first restart the step
+// would have passed.
+func (j *Judgement) deservesReplacement(p restarted) bool {
+	r := j.openRollout()
+	if !slices.Contains(r.GetTrial().GetCanaries(), p.Id) || p.uptime() < stepBake(r)+canaryTime {
+		return false
+	}
+	isOtherLoss := func(a *fsmpb.Absence) bool { return a.Proxy != p.Id }
+	if r.Trial.Replaced != "" || slices.ContainsFunc(r.Trial.Absent, isOtherLoss) {
+		return false
+	}
+	steady := 0
+	return j.hasOther(p, func(q *fsmpb.Proxy, s *subject) bool {
+		if !isTested(s) && isSameBuild(p.Proxy, q) && j.runsSteadily(q, p.previous().At) {
+			steady++
+			return steady > 1 // the last proxy without the changes is not spare
+		}
+		return false
+	})
+}
+
 // hasOther reports whether a proxy other than p, which is not ignored, meets a condition. An unresponsive
 // proxy never crashes, because it never loads a change. The state only has the number of those, so more
 // proxies than that must meet the condition.
