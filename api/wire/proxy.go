@@ -129,7 +129,8 @@ type FleetStatus struct {
 	// Undone is set if Outcome is OutcomeUndone.
 	Undone *Undone `json:"undone,omitempty"`
 	// Suspected means that the revision may cause proxies to restart, but is not rolled back automatically,
-	// because of a delivered protection. The critical problem ProxiesRestarting has the details.
+	// because of a delivered protection or a missed deadline. The critical problem ProxiesRestarting has
+	// the details.
 	Suspected bool `json:"suspected,omitempty"`
 	// Revision is the one that was asked about, or the newest.
 	Revision uint64 `json:"revision"`

@@ -13,7 +13,8 @@ import (
 )
 
 // A hold never takes a delivered protection away, so it cannot test the changes up to that protection. If
-// the proxy keeps restarting, only an operator can weigh the restarts against the protection.
+// the proxy keeps restarting, only an operator can weigh the restarts against the protection. The same
+// applies to changes that have become stable at the deadline of their test.
 
 // revisionRange includes both ends.
 type revisionRange struct{ first, last uint64 }
@@ -53,8 +54,8 @@ func (t *tenantCheckup) checkUnexplained(ctx context.Context, f *restartingFleet
 		return
 	}
 	effect, next := t.adviseUndo(ctx, f.Fleet, suspects)
-	cause := fmt.Sprintf("%s; %s may be the cause, but an automatic rollback could remove a delivered protection; %s",
-		f.describe(open), suspects, effect)
+	const obstacle = "a delivered protection or the test's deadline prevents an automatic rollback"
+	cause := fmt.Sprintf("%s; %s may be the cause, but %s; %s", f.describe(open), suspects, obstacle, effect)
 	t.Add(diagnosis.ProxiesRestarting, diagnosis.Fleet(t.tenant, f.GetName()), cause, next).Severity = diagnosis.Critical
 }
 

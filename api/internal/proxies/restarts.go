@@ -52,7 +52,7 @@ func describeRole(f *fsmpb.Fleet, s *fsmpb.Experiment_Subject) string {
 		if s.GetFirstAccused() == s.GetLastAccused() {
 			suspects = fmt.Sprint("revision ", s.GetFirstAccused())
 		}
-		return "it could not be tested without " + suspects + ", because that could remove a delivered protection"
+		return "it could not be tested without " + suspects + ", because of a delivered protection or the test's deadline"
 	}
 	return "it has restarted repeatedly"
 }
