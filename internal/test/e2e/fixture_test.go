@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -34,23 +33,9 @@ var bin string
 func TestMain(m *testing.M) {
 	resolver.Register(addressList{}) // not safe once tests run
 	os.Exit(local.RunTests(m, func(ctx context.Context, _ string) (err error) {
-		if err := runMoreAtOnce(); err != nil {
-			return err
-		}
 		bin, err = local.Binaries(ctx)
 		return err
 	}))
-}
-
-// runMoreAtOnce raises the parallelism of "make test-e2e" and "make flakes" for this suite alone. A
-// typical test uses a quarter of a core, so six leave some of two cores to the suite beside them. Other
-// values of -parallel stay: the costly tests of the soak need a lower one.
-func runMoreAtOnce() error {
-	flag.Parse()
-	if flag.Lookup("test.parallel").Value.String() != "4" {
-		return nil
-	}
-	return flag.Set("test.parallel", "6")
 }
 
 // cluster is a cluster of real node processes.
