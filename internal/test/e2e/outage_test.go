@@ -17,6 +17,8 @@ import (
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 
+	"github.com/org/envoy-control-plane/api/client"
+	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
@@ -180,8 +182,8 @@ func (o *outage) serves(proxies int) {
 
 // admin returns what the admin interface of the Envoy answers, empty if it does not.
 func (s *supervised) admin(path string) string {
-	client := http.Client{Timeout: 5 * time.Second}
-	resp, err := client.Get("http://" + s.envoy().Admin + path)
+	web := http.Client{Timeout: 5 * time.Second}
+	resp, err := web.Get("http://" + s.envoy().Admin + path)
 	if err != nil {
 		return ""
 	}
@@ -287,6 +289,17 @@ func TestCrashingChangeIsTakenBack(t *testing.T) {
 	for _, p := range o.proxies {
 		watching.Go(func() { crashAfter(ctx, p, "x-crash", 5*time.Second) })
 	}
+	// The simulated proxies run the change steadily, so the leader first tries the others without it.
+	api, err := client.New(client.Options{Servers: o.urls})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer api.Close()
+	isJudged := func(p wire.Proxy) bool { return roleOf(p) != "" || o.state("Degraded") == nil }
+	for _, p := range o.proxies {
+		awaitProxy(t, api, p.id, "has a role", isJudged)
+	}
+	skipHalfOfHold()
 	testkit.Eventually(t, "the fleet goes back", func() error { return o.state("Degraded") })
 	o.serves(10)
 	testkit.Eventually(t, "all have the configuration from before", func() error {

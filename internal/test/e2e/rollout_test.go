@@ -214,26 +214,37 @@ func TestLostCanaryCostsNoChange(t *testing.T) {
 	}
 }
 
-func TestOneFlappingProxyNeedsFourRestarts(t *testing.T) {
+func TestFlappingProxyIsHeldAndExcused(t *testing.T) {
 	t.Parallel()
 	f := startEdgeFleet(t, 1, "", "")
 	f.converged(2)
 	f.change()
 	f.awaitSpread("edge") // a restart during a step can outlast its timeout, which pauses the rollout
-	for restarts := range 4 {
-		f.converged(2)
-		if r, err := f.api.GetRollout(t.Context(), "edge"); err != nil || r.State != wire.RolloutProgressing {
-			t.Fatalf("after %d restarts: %+v, %v", restarts, r, err)
-		}
+	restarts := 0
+	restart := func() {
 		f.proxies[1].Kill()
 		f.proxies[1] = f.startProxy(1, "")
+		restarts++
+		awaitProxy(t, f.api, "p1", "has restarted", func(p wire.Proxy) bool { return len(p.Restarts) == restarts })
 	}
-	testkit.Eventually(t, "the rollback", func() error {
-		if r, err := f.api.GetRollout(t.Context(), "edge"); err != nil || r.Cause != wire.CauseRestarted {
-			return fmt.Errorf("%+v, %w", r, err)
-		}
-		return nil
-	})
+	awaitRevision := func(role string, revision uint64) {
+		awaitProxy(t, f.api, "p1", fmt.Sprintf("is %q with revision %d", role, revision), func(p wire.Proxy) bool {
+			return roleOf(p) == role && p.Revision == revision && p.Sync == wire.SyncSynced
+		})
+	}
+
+	for range 2 {
+		awaitRevision("", 2)
+		restart()
+	}
+	for range 3 {
+		awaitRevision("held", 1)
+		restart()
+	}
+	awaitRevision("excused", 2)
+	if r, err := f.api.GetRollout(t.Context(), "edge"); err != nil || r.State != wire.RolloutProgressing || r.To != 2 {
+		t.Errorf("%+v, %v", r, err)
+	}
 }
 
 // The port is busy first during the fleet's first rollout, and then when the proxy restarts.

@@ -52,18 +52,24 @@ func startSharedFleet(t *testing.T, proxies int, strategy string) *sharedFleet {
 	t.Cleanup(f.api.Close)
 	f.run("create", "fleet", "edge")
 	f.run("expose", sharedSite, f.backend, "--no-tls", "--bind", "127.0.0.1", "--http-port", strconv.Itoa(f.port))
-	supervisor := &outage{cluster: c}
-	for n := range proxies {
-		f.proxies = append(f.proxies, supervisor.supervise(fmt.Sprint("edge-", n), ""))
-	}
 	if proxies > 0 {
-		f.awaitRoutes(sharedSite, proxies)
-		f.proven("edge")
+		f.addProxies(proxies)
 	}
 	if strategy != "" {
 		f.setStrategy(strategy)
 	}
 	return f
+}
+
+// addProxies starts the fleet's supervised Envoys, and waits until their revision is stable.
+func (f *sharedFleet) addProxies(proxies int) {
+	f.t.Helper()
+	supervisor := &outage{cluster: f.cluster}
+	for n := range proxies {
+		f.proxies = append(f.proxies, supervisor.supervise(fmt.Sprint("edge-", n), ""))
+	}
+	f.awaitRoutes(sharedSite, proxies)
+	f.proven("edge")
 }
 
 // command returns an ecpctl command that outlasts an election on a busy machine.
@@ -114,7 +120,12 @@ var printedRevision = regexp.MustCompile(`revision (\d+)`)
 // write runs an ecpctl command that changes the fleet, and returns its revision.
 func (f *sharedFleet) write(args ...string) uint64 {
 	f.t.Helper()
-	out := f.run(append(args, "--no-probe")...)
+	return f.parseRevision(f.run(append(args, "--no-probe")...))
+}
+
+// parseRevision returns the revision in the output of a write.
+func (f *sharedFleet) parseRevision(out string) uint64 {
+	f.t.Helper()
 	match := printedRevision.FindStringSubmatch(out)
 	if match == nil {
 		f.t.Fatalf("ecpctl has printed no revision:\n%s", out)
@@ -201,8 +212,13 @@ func (f *sharedFleet) awaitRoutes(text string, proxies int) (holders []string) {
 
 // crashWith kills each Envoy whenever it has had routes with a text for a moment, until stop is called.
 func (f *sharedFleet) crashWith(text string) (stop func()) {
+	return f.crashSomeWith(text, f.proxies)
+}
+
+// crashSomeWith is like crashWith, but spares the other proxies.
+func (f *sharedFleet) crashSomeWith(text string, victims []*supervised) (stop func()) {
 	var crashes []func(context.Context)
-	for _, p := range f.proxies {
+	for _, p := range victims {
 		crashes = append(crashes, func(ctx context.Context) { crashAfter(ctx, p, text, 2*time.Second) })
 	}
 	return f.background(crashes...)
