@@ -19,6 +19,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/test/short"
@@ -112,8 +113,12 @@ func checkFailsClosed(t *testing.T, seed uint64) {
 	// Idle connections reach the guard only while their filter chain drains, so the drain must outlast
 	// a change on a busy machine.
 	const drainSeconds = 10
+	// Each Envoy has a new ID, because three restarts of a fleet's only proxy cause a rollback.
+	starts := 0
 	start := func() {
-		f.envoy = must(startProxy(t.Context(), f.name, local.EnvoyOptions{Dir: t.TempDir(), DrainSeconds: drainSeconds}))
+		starts++
+		config := must(bootstrap.Envoy(bootstrap.Options{Proxy: fmt.Sprint(f.name, "-", starts), Fleet: f.name, XDS: cluster.XDS()}))
+		f.envoy = must(startProxy(t.Context(), f.name, local.EnvoyOptions{Dir: t.TempDir(), DrainSeconds: drainSeconds, Bootstrap: config}))
 		t.Cleanup(f.envoy.Kill)
 	}
 	start()
