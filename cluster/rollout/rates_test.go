@@ -18,12 +18,16 @@ import (
 // noisyFleet is a fleet amid all kinds of noise that its size allows. A tenth of it has the build "b".
 type noisyFleet int
 
-// noisyFleets returns the sizes to test. The largest is too costly for -short and for the race detector.
+// noisyFleets returns the sizes to test. The larger ones are too costly for -short and the race detector.
 func noisyFleets() []noisyFleet {
-	if testing.Short() || short.Racing() {
+	switch {
+	case short.Racing():
+		return []noisyFleet{2}
+	case testing.Short():
 		return []noisyFleet{1, 2, 3, 20}
+	default:
+		return []noisyFleet{1, 2, 3, 20, 500}
 	}
-	return []noisyFleet{1, 2, 3, 20, 500}
 }
 
 func (n noisyFleet) builds() string {

@@ -113,10 +113,19 @@ func troubleOf(
 	case fsm.ExpiresSoon(certificate, now):
 		return problem("unless a new certificate is already installed for the next connection, "+certify, "it has connected with a certificate that expires at %s", rest.FormatTime(certificate.NotAfter))
 	}
-	if f, _ := st.Fleet(row.GetTenant(), row.GetFleet()); fsm.IsSetAside(f, row.GetId()) {
-		return problem("check Envoy's log and its machine, and see whether a change is suspected: "+ecpctl("status"), "it has restarted repeatedly")
+	return restartTrouble(st, row, ecpctl("status"))
+}
+
+// restartTrouble returns the problem of a proxy that keeps restarting, or nil. status is the command that
+// lists its tenant's problems.
+func restartTrouble(st *fsm.State, row *fsmpb.Proxy, status string) *wire.ProxyProblem {
+	if f, _ := st.Fleet(row.GetTenant(), row.GetFleet()); !fsm.IsSetAside(f, row.GetId()) {
+		return nil
 	}
-	return nil
+	return &wire.ProxyProblem{
+		Detail: "it has restarted repeatedly",
+		Next:   "check Envoy's log and its machine, and see whether a change is suspected: " + status,
+	}
 }
 
 // longestOverdue returns the ACK or NACK that a proxy has owed the longest, or nil if none is overdue.
