@@ -266,19 +266,21 @@ func (s *Server) answerFleet(ctx context.Context, q *fsmpb.FleetQuery) *fsmpb.Fl
 			}
 		}
 	}
-	return syncsummary.Report(p.streams, q.GetSummarize())
+	unsettled := s.turnover.byFleet(q.GetTenant(), time.Now())[q.GetFleet()]
+	return syncsummary.Report(p.streams, q.GetSummarize(), unsettled...)
 }
 
 // answerTenant returns how far the proxies of each fleet are with their assigned revisions. Nobody
 // waits for this answer to converge, so it ignores endpoints and secrets that are in flight.
 func (s *Server) answerTenant(q *fsmpb.TenantQuery) *fsmpb.TenantAnswer {
 	a := &fsmpb.TenantAnswer{Fleets: map[string]*fsmpb.FleetAnswer{}}
+	unsettled := s.turnover.byFleet(q.GetTenant(), time.Now())
 	for _, key := range s.hub.fleetsOf(q.GetTenant()) {
 		streams := s.progress(goal{fleet: key}).streams
 		for i := range streams {
 			streams[i].Detail = nil
 		}
-		a.Fleets[key.fleet] = syncsummary.Report(streams, q.GetSummarize())
+		a.Fleets[key.fleet] = syncsummary.Report(streams, q.GetSummarize(), unsettled[key.fleet]...)
 	}
 	return a
 }

@@ -513,6 +513,10 @@ func TestTenantQuery(t *testing.T) {
 			q := &fsmpb.TenantQuery{Tenant: tenant, MinIndex: f.current().Index(), Summarize: true}
 			return f.ask(&fsmpb.Query{Query: &fsmpb.Query_Tenant{Tenant: q}}).GetTenant().GetFleets()
 		}
+		if got := ask("default")["web"]; len(got.GetProxies()) != 2 {
+			t.Errorf("a proxy that has just connected is omitted: %v", got)
+		}
+		time.Sleep(reportDelay)
 		got := ask("default")["web"]
 		if len(got.GetProxies()) != 1 || got.GetProxies()[0].GetProxy() != "silent" {
 			t.Errorf("the listed proxies are %v", got.GetProxies())

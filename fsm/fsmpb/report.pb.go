@@ -1809,7 +1809,10 @@ type OmittedProxies struct {
 	Revision uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	Count    uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
 	// The sum of the xxHash64 values of their IDs.
-	Checksum      uint64 `protobuf:"fixed64,3,opt,name=checksum,proto3" json:"checksum,omitempty"`
+	Checksum uint64 `protobuf:"fixed64,3,opt,name=checksum,proto3" json:"checksum,omitempty"`
+	// These proxies have just left the node, so the state may still show their streams. A reader that
+	// ignores this field finds that the checksum differs.
+	Departed      []string `protobuf:"bytes,4,rep,name=departed,proto3" json:"departed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1863,6 +1866,13 @@ func (x *OmittedProxies) GetChecksum() uint64 {
 		return x.Checksum
 	}
 	return 0
+}
+
+func (x *OmittedProxies) GetDeparted() []string {
+	if x != nil {
+		return x.Departed
+	}
+	return nil
 }
 
 // TenantQuery asks how far a node's streams of all fleets of a tenant are with the revisions that
@@ -3986,11 +3996,12 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\tsummarize\x18\x05 \x01(\bR\tsummarize\"t\n" +
 	"\vFleetAnswer\x12/\n" +
 	"\aproxies\x18\x01 \x03(\v2\x15.ecp.fsm.v1.ProxySyncR\aproxies\x124\n" +
-	"\aomitted\x18\x02 \x01(\v2\x1a.ecp.fsm.v1.OmittedProxiesR\aomitted\"^\n" +
+	"\aomitted\x18\x02 \x01(\v2\x1a.ecp.fsm.v1.OmittedProxiesR\aomitted\"z\n" +
 	"\x0eOmittedProxies\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x1a\n" +
-	"\bchecksum\x18\x03 \x01(\x06R\bchecksum\"`\n" +
+	"\bchecksum\x18\x03 \x01(\x06R\bchecksum\x12\x1a\n" +
+	"\bdeparted\x18\x04 \x03(\tR\bdeparted\"`\n" +
 	"\vTenantQuery\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1b\n" +
 	"\tmin_index\x18\x02 \x01(\x04R\bminIndex\x12\x1c\n" +

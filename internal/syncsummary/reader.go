@@ -20,7 +20,8 @@ type Reader struct {
 
 // summary is a report that omits proxies.
 type summary struct {
-	node    string
+	node string
+	// listed has the proxies that the report names, including those that have left.
 	listed  map[string]bool
 	omitted *fsmpb.OmittedProxies
 	// count and checksum cover the records that Take has assumed to be the omitted proxies.
@@ -47,6 +48,9 @@ func (r *Reader) Add(node string, report *fsmpb.FleetAnswer) {
 	s := &summary{node: node, omitted: report.GetOmitted(), listed: make(map[string]bool, len(report.GetProxies()))}
 	for _, p := range report.GetProxies() {
 		s.listed[p.GetProxy()] = true
+	}
+	for _, id := range s.omitted.GetDeparted() {
+		s.listed[id] = true
 	}
 	r.summaries = append(r.summaries, s)
 	r.newest = max(r.newest, s.omitted.GetRevision())

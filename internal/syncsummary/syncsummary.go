@@ -4,7 +4,8 @@
 // which proxy is connected to which node. A node therefore lists only the exceptions, and sends a
 // checksum of the other proxies' IDs. The reader takes those IDs from its state. The state lags
 // behind the connections, so the reader compares the checksum and, if it differs, asks for full
-// reports. A summary thus never leads to another result than a full report would.
+// reports. A summary thus never leads to another result than a full report would. Some proxy of a
+// large fleet is always connecting or leaving, so a node also names those.
 package syncsummary
 
 import (
@@ -66,11 +67,17 @@ func ByProxy(streams []Sync) map[string]*fsmpb.ProxySync {
 }
 
 // Report returns a node's report of its streams of one fleet, in no particular order. With
-// summarize, it omits the proxies that are synced with the most common revision.
-func Report(streams []Sync, summarize bool) *fsmpb.FleetAnswer {
+// summarize, it omits the proxies that are synced with the most common revision, except the unsettled
+// ones, whose records may be outdated.
+func Report(streams []Sync, summarize bool, unsettled ...string) *fsmpb.FleetAnswer {
 	usual := usualRevision(streams)
+	isUnsettled := make(map[string]bool, len(unsettled))
+	for _, id := range unsettled {
+		isUnsettled[id] = true
+	}
 	isUsual := func(s Sync) bool {
-		return summarize && s.State == fsmpb.ProxySync_SYNCED && s.Revision == usual
+		isSynced := s.State == fsmpb.ProxySync_SYNCED && s.Revision == usual
+		return summarize && isSynced && !isUnsettled[s.Proxy]
 	}
 	listed := map[string]*fsmpb.ProxySync{}
 	for _, s := range streams {
@@ -97,6 +104,11 @@ func Report(streams []Sync, summarize bool) *fsmpb.FleetAnswer {
 		return out
 	}
 	out.Omitted = &fsmpb.OmittedProxies{Revision: usual}
+	for id := range isUnsettled {
+		if listed[id] == nil {
+			out.Omitted.Departed = append(out.Omitted.Departed, id)
+		}
+	}
 	slices.Sort(hashes)
 	for _, hash := range slices.Compact(hashes) { // a proxy may have several streams
 		out.Omitted.Count++

@@ -16,10 +16,10 @@ type result struct {
 }
 
 // read returns what a Reader makes of summaries of each node's streams.
-func read(streams map[string][]Sync, rows []*fsmpb.Proxy) (map[string]result, bool) {
+func read(streams map[string][]Sync, rows []*fsmpb.Proxy, unsettled []string) (map[string]result, bool) {
 	var r Reader
 	for node, syncs := range streams {
-		r.Add(node, Report(syncs, true))
+		r.Add(node, Report(syncs, true, unsettled...))
 	}
 	got := map[string]result{}
 	for _, row := range rows {
@@ -57,9 +57,14 @@ func TestSummaryIsExactOrInconsistent(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		streams := map[string][]Sync{}
 		var rows []*fsmpb.Proxy
+		var unsettled []string
 		lags := false
 		for i := range 6 {
 			row := &fsmpb.Proxy{Id: fmt.Sprint("p", i)}
+			isUnsettled := random.IntN(3) == 0
+			if isUnsettled {
+				unsettled = append(unsettled, row.GetId())
+			}
 			for range random.IntN(4) {
 				node := fmt.Sprint("n", random.IntN(2))
 				s := Sync{Proxy: row.GetId(), State: fsmpb.ProxySync_SYNCED, Revision: 2}
@@ -68,7 +73,7 @@ func TestSummaryIsExactOrInconsistent(t *testing.T) {
 					s.Revision = uint64(random.IntN(4))
 				}
 				lag := random.IntN(16)
-				lags = lags || lag < 2
+				lags = lags || lag < 2 && !isUnsettled
 				if lag != 0 {
 					streams[node] = append(streams[node], s)
 				}
@@ -78,12 +83,12 @@ func TestSummaryIsExactOrInconsistent(t *testing.T) {
 			}
 			rows = append(rows, row)
 		}
-		got, consistent := read(streams, rows)
+		got, consistent := read(streams, rows, unsettled)
 		switch want := worstStreams(streams); {
 		case consistent && !maps.Equal(got, want):
 			t.Fatalf("seed %d: got %v, want %v", seed, got, want)
 		case !consistent && !lags:
-			t.Fatalf("seed %d: the summaries are inconsistent with accurate records", seed)
+			t.Fatalf("seed %d: the summaries are inconsistent, although only unsettled proxies have outdated records", seed)
 		case !consistent:
 			inconsistent++
 		}
