@@ -410,9 +410,13 @@ func TestHoldOutlastsSnapshotsAndSettings(t *testing.T) {
 func TestRestoreEndsTheExperiment(t *testing.T) {
 	t.Parallel()
 	m := rollingAt(t, fsm.LevelExperiments, 2).withHeldProxy()
+	restarts := len(m.proxy("p00").RecentRestarts)
 	m.restoreComplete("e2")
 	m.wantServedTo("p00", 2, false)
-	if p := m.proxy("p00"); m.fleet().Experiment != nil || len(p.RecentRestarts) > 0 {
+	p := m.proxy("p00")
+	isEvidence := func(x *fsmpb.Restart) bool { return !x.Ignored }
+	isKept := restarts > 0 && len(p.RecentRestarts) == restarts
+	if m.fleet().Experiment != nil || !isKept || slices.ContainsFunc(p.RecentRestarts, isEvidence) {
 		t.Errorf("%v\n%v", m.fleet(), p)
 	}
 	wantCounted(t, m.state)
