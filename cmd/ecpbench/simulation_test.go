@@ -111,12 +111,21 @@ func (p *proxiesProcess) wantExit(code int, texts ...string) {
 	}
 }
 
+// awaitCounts waits until a fleet's status has the given counts, and the proxy records agree. The
+// status counts open streams, which the nodes record only in their next batch.
 func awaitCounts(t *testing.T, api *client.Client, fleet string, want wire.ProxyCounts) {
 	t.Helper()
 	testkit.Eventually(t, "the proxies of "+fleet, func() error {
 		status, err := api.FleetStatus(t.Context(), fleet, client.StatusQuery{})
-		if err == nil && status.Proxies != want {
-			err = fmt.Errorf("counts %+v, want %+v", status.Proxies, want)
+		if err != nil {
+			return err
+		}
+		if status.Proxies != want {
+			return fmt.Errorf("counts %+v, want %+v", status.Proxies, want)
+		}
+		f, err := api.GetFleet(t.Context(), fleet)
+		if err == nil && f.Connected != want.Connected {
+			err = fmt.Errorf("%d records are connected, want %d", f.Connected, want.Connected)
 		}
 		return err
 	})
@@ -138,9 +147,14 @@ func wantContents(t *testing.T, api *client.Client, records int, fleets ...strin
 	}
 }
 
-// changeFleet changes a simulated fleet's cluster, and returns the new revision.
+// changeFleet changes a simulated fleet's cluster, and returns the new revision. It first waits for
+// the current rollout: until a revision has reached the fleet, a change ignores its strategy.
 func changeFleet(t *testing.T, api *client.Client, fleet string, strategy *wire.Strategy) uint64 {
 	t.Helper()
+	testkit.Until(t, "the last step of the current rollout", func() bool {
+		r, err := api.GetRollout(t.Context(), fleet)
+		return err == nil && !r.Spread.IsZero()
+	})
 	set := wire.ChangeSet{Strategy: strategy}
 	set.Upsert = append(set.Upsert, bytes.Replace([]byte(sampleCluster), []byte(`"1s"`), []byte(`"2s"`), 1))
 	done, err := api.Change(t.Context(), fleet, set, client.ChangeOptions{})
