@@ -93,9 +93,13 @@ func (f *fake) Gather(ctx context.Context, q *fsmpb.Query) ([]*fsmpb.Answer, map
 		}
 	}
 	if a.Pending > 0 {
+		wait := time.Duration(q.GetRollout().WaitMs) * time.Millisecond
+		if a.Rejected > 0 {
+			wait = min(wait, time.Millisecond) // a node reports a rejection without waiting
+		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(time.Duration(q.GetRollout().WaitMs) * time.Millisecond):
+		case <-time.After(wait):
 		}
 	}
 	return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Rollout{Rollout: a}}}, f.failed
@@ -301,6 +305,36 @@ func TestSilentProxyIsReplacedOnce(t *testing.T) {
 		time.Sleep(31 * time.Second)
 		if r := f.rollout(); r.State != fsmpb.Rollout_PAUSED || len(r.Steps[0].Reach.Proxies) != 2 {
 			t.Fatalf("%v", r)
+		}
+	})
+}
+
+func TestToleratedRejectionCausesNoBusyLoop(t *testing.T) {
+	driven(t, func(t *testing.T, f *fake) {
+		allProxies := &fsmpb.Strategy{Steps: []*fsmpb.StrategyStep{{Percent: 100}}, TimeoutMs: 30_000}
+		f.do(&fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{
+			Tenant: "default", Name: "edge", Settings: &fsmpb.FleetSettings{Strategy: allProxies},
+		}}})
+		f.mu.Lock()
+		f.answers["p0"] = &fsmpb.ProxySync{Proxy: "p0", State: fsmpb.ProxySync_REJECTED}
+		f.answers["p1"] = &fsmpb.ProxySync{Proxy: "p1", State: fsmpb.ProxySync_PENDING}
+		f.mu.Unlock()
+		f.change("2")
+		before := f.queries.Load()
+		time.Sleep(10 * time.Second)
+		if r := f.rollout(); r.State != fsmpb.Rollout_PROGRESSING || r.SpreadAt != 0 {
+			t.Fatalf("the rollout does not wait for the silent proxy: %v", r)
+		}
+		if queries := f.queries.Load() - before; queries > 100 {
+			t.Errorf("%d queries in ten seconds", queries)
+		}
+
+		f.mu.Lock()
+		delete(f.answers, "p1")
+		f.mu.Unlock()
+		time.Sleep(time.Second)
+		if r := f.rollout(); r.SpreadAt == 0 {
+			t.Errorf("the rollout has not noticed the response: %v", r)
 		}
 	})
 }
