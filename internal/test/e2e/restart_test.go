@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
@@ -30,7 +31,9 @@ func TestWhatCountsAsARestart(t *testing.T) {
 	slow := &wire.Strategy{Steps: []wire.StrategyStep{{Percent: 100}}, Timeout: "1h", Bake: "24h"}
 	apply(fleetYAML(t, listener, upstream))
 
+	var launchedAt time.Time
 	launch := func(at, base, epoch int) *local.Envoy {
+		launchedAt = time.Now()
 		xds := []string{c.nodes[0].XDS(), c.nodes[1].XDS()}
 		if at == 1 {
 			slices.Reverse(xds)
@@ -52,18 +55,25 @@ func TestWhatCountsAsARestart(t *testing.T) {
 		}
 		return r
 	}
+	checkRecord := func(url string, streams int) error {
+		var p wire.Proxy
+		if err := get(url+"/api/v1/tenants/default/proxies/r1", &p); err != nil {
+			return err
+		}
+		if len(p.Streams) != streams || p.Sync != wire.SyncSynced || p.Revision != 2 || p.DuplicateID != (streams > 1) {
+			return fmt.Errorf("%+v", p)
+		}
+		// The record can still show a killed Envoy's stream while the new Envoy is already synced.
+		if !slices.ContainsFunc(p.Streams, func(s wire.Stream) bool { return s.Since.After(launchedAt) }) {
+			return fmt.Errorf("the newest Envoy's stream is not recorded: %+v", p)
+		}
+		return nil
+	}
 	synced := func(streams int) {
 		t.Helper()
-		testkit.Eventually(t, "all Envoys have the change", func() error {
-			var p wire.Proxy
-			if err := get(c.urls[0]+"/api/v1/tenants/default/proxies/r1", &p); err != nil {
-				return err
-			}
-			if len(p.Streams) != streams || p.Sync != wire.SyncSynced || p.Revision != 2 || p.DuplicateID != (streams > 1) {
-				return fmt.Errorf("%+v", p)
-			}
-			return nil
-		})
+		for _, url := range c.urls {
+			testkit.Eventually(t, "all Envoys have the change", func() error { return checkRecord(url, streams) })
+		}
 		if r := state(); r.State != "Progressing" {
 			t.Fatalf("%+v", r)
 		}
@@ -95,9 +105,10 @@ type: STATIC
 	another := launch(1, 1, 0)
 	synced(2)
 
-	for _, envoy := range []*local.Envoy{others[1], another} {
-		envoy.Kill()
-	}
+	// If both ended at once, the next Envoy could be recorded before their ends, as another duplicate.
+	others[1].Kill()
+	synced(1)
+	another.Kill()
 	again := launch(0, 2, 0)
 	synced(1) // once is no proof
 	again.Kill()
