@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"time"
+	"unicode/utf8"
 
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
@@ -57,6 +58,10 @@ type Config struct {
 	// NonVoter: this node never becomes a voter.
 	NonVoter bool
 	Zone     string
+	// Region is the node's region, "" for none. Zones lie within regions.
+	Region string
+	// PreferLeader makes a leader without this setting hand over to this node.
+	PreferLeader bool
 	// StaleAfter is how long a node waits for a majority after its start, until
 	// it becomes Stale; 0: for ever.
 	StaleAfter time.Duration
@@ -253,6 +258,12 @@ func (c *Config) Validate() []error {
 	}
 	if len(c.Zone) > 63 {
 		mistake("zone: must be at most 63 bytes long")
+	}
+	if len(c.Region) > 63 || !utf8.ValidString(c.Region) {
+		mistake("region: must be at most 63 bytes of UTF-8")
+	}
+	if c.Region != "" && len(c.Region)+len(c.Advertise) > 253 {
+		mistake("region: must be at most 253 bytes long together with --advertise")
 	}
 	if slices.ContainsFunc(c.GossipKeys, func(key []byte) bool { return len(key) != gossip.KeyBytes }) {
 		mistake("gossip-key-file: each key must be %d bytes long", gossip.KeyBytes)

@@ -175,7 +175,8 @@ func (n *Node) meta() *clusterpb.Meta {
 	return &clusterpb.Meta{
 		ServerId: n.ident.ServerID(), ClusterId: id.ClusterId, Recovery: lastRecovery(id.Recoveries),
 		Host: n.cfg.Advertise, RaftPort: uint32(n.cfg.RaftPort),
-		Zone: n.cfg.Zone, Voter: n.willing(), Start: n.start.UnixNano(),
+		Region: n.cfg.Region, Zone: n.cfg.Zone, PreferLeader: n.cfg.PreferLeader,
+		Voter: n.willing(), Start: n.start.UnixNano(),
 		Streams: uint32(n.deps.Streams()), Queued: uint32(n.deps.Queued()), Ready: n.Ready(),
 		Draining: n.deps.Draining() || n.Behind(), // other nodes must not rebalance towards this one
 	}
@@ -266,6 +267,8 @@ type Load struct {
 	Open bool
 	// Queued is the number of new connections that wait for their handshake.
 	Queued int
+	// Region is the node's Config.Region.
+	Region string
 }
 
 // Loads returns the loads of all live nodes of the cluster, this one included.
@@ -282,7 +285,7 @@ func (n *Node) Loads() []Load {
 		}
 		loads = append(loads, Load{
 			Node: m.NodeID(), Streams: int(m.Meta.Streams), Open: m.Meta.Ready && !m.Meta.Draining,
-			Queued: int(m.Meta.Queued),
+			Queued: int(m.Meta.Queued), Region: m.Meta.Region,
 		})
 	}
 	return loads

@@ -79,6 +79,10 @@ type Node struct {
 	Zone           string `json:"zone,omitempty"`
 	APIAddress     string `json:"api_address,omitempty"`
 	XDSAddress     string `json:"xds_address,omitempty"`
+	// Region is also known while the node is down, from feature level 38.
+	Region string `json:"region,omitempty"`
+	// PreferLeader is set if the node runs with --prefer-leader.
+	PreferLeader bool `json:"prefer_leader,omitempty"`
 	// CertificateExpiry is when the first of its certificates expires.
 	CertificateExpiry time.Time `json:"certificate_expiry,omitzero"`
 	// Reason says why it is not healthy.

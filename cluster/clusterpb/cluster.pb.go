@@ -246,7 +246,10 @@ type Meta struct {
 	// The node resolves its own host to loopback, so its gossip address is a guess. Resolve host instead.
 	AddressGuessed bool `protobuf:"varint,21,opt,name=address_guessed,json=addressGuessed,proto3" json:"address_guessed,omitempty"`
 	// New xDS connections that wait for their handshake.
-	Queued        uint32 `protobuf:"varint,22,opt,name=queued,proto3" json:"queued,omitempty"`
+	Queued uint32 `protobuf:"varint,22,opt,name=queued,proto3" json:"queued,omitempty"`
+	// See Config.Region and Config.PreferLeader.
+	Region        string `protobuf:"bytes,23,opt,name=region,proto3" json:"region,omitempty"`
+	PreferLeader  bool   `protobuf:"varint,24,opt,name=prefer_leader,json=preferLeader,proto3" json:"prefer_leader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -370,6 +373,20 @@ func (x *Meta) GetQueued() uint32 {
 		return x.Queued
 	}
 	return 0
+}
+
+func (x *Meta) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *Meta) GetPreferLeader() bool {
+	if x != nil {
+		return x.PreferLeader
+	}
+	return false
 }
 
 // Identity is the content of node.json.
@@ -1123,8 +1140,11 @@ type NodeInfo struct {
 	Nodes []string `protobuf:"bytes,81,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// The clusters that an empty node is sure to be foreign. Absent in older versions.
 	ForeignClusters []string `protobuf:"bytes,82,rep,name=foreign_clusters,json=foreignClusters,proto3" json:"foreign_clusters,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// See Config.Region and Config.PreferLeader.
+	Region        string `protobuf:"bytes,90,opt,name=region,proto3" json:"region,omitempty"`
+	PreferLeader  bool   `protobuf:"varint,91,opt,name=prefer_leader,json=preferLeader,proto3" json:"prefer_leader,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeInfo) Reset() {
@@ -1449,6 +1469,20 @@ func (x *NodeInfo) GetForeignClusters() []string {
 		return x.ForeignClusters
 	}
 	return nil
+}
+
+func (x *NodeInfo) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *NodeInfo) GetPreferLeader() bool {
+	if x != nil {
+		return x.PreferLeader
+	}
+	return false
 }
 
 // Condition is a node's contribution to the list of problems.
@@ -2623,7 +2657,7 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x1e\n" +
 	"\n" +
 	"recoveries\x18\x04 \x03(\tR\n" +
-	"recoveries\"\xdc\x02\n" +
+	"recoveries\"\x99\x03\n" +
 	"\x04Meta\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x1d\n" +
 	"\n" +
@@ -2639,7 +2673,9 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	" \x01(\bR\x05ready\x12\x1a\n" +
 	"\brecovery\x18\x14 \x01(\tR\brecovery\x12'\n" +
 	"\x0faddress_guessed\x18\x15 \x01(\bR\x0eaddressGuessed\x12\x16\n" +
-	"\x06queued\x18\x16 \x01(\rR\x06queued\"\xa1\x02\n" +
+	"\x06queued\x18\x16 \x01(\rR\x06queued\x12\x16\n" +
+	"\x06region\x18\x17 \x01(\tR\x06region\x12#\n" +
+	"\rprefer_leader\x18\x18 \x01(\bR\fpreferLeader\"\xa1\x02\n" +
 	"\bIdentity\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x1d\n" +
@@ -2700,8 +2736,7 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\tPerformed\x126\n" +
 	"\x06notice\x18\x01 \x01(\v2\x1e.ecp.cluster.v1.RecoveryNoticeR\x06notice\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12)\n" +
-	"\x10former_addresses\x18\x03 \x03(\tR\x0fformerAddresses\"\xe9\n" +
-	"\n" +
+	"\x10former_addresses\x18\x03 \x03(\tR\x0fformerAddresses\"\xa6\v\n" +
 	"\bNodeInfo\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x1d\n" +
 	"\n" +
@@ -2753,7 +2788,9 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"quorumSpan\x127\n" +
 	"\tcondition\x18P \x01(\v2\x19.ecp.cluster.v1.ConditionR\tcondition\x12\x14\n" +
 	"\x05nodes\x18Q \x03(\tR\x05nodes\x12)\n" +
-	"\x10foreign_clusters\x18R \x03(\tR\x0fforeignClusters\"\xe1\x01\n" +
+	"\x10foreign_clusters\x18R \x03(\tR\x0fforeignClusters\x12\x16\n" +
+	"\x06region\x18Z \x01(\tR\x06region\x12#\n" +
+	"\rprefer_leader\x18[ \x01(\bR\fpreferLeader\"\xe1\x01\n" +
 	"\tCondition\x123\n" +
 	"\bfindings\x18\x01 \x03(\v2\x17.ecp.cluster.v1.FindingR\bfindings\x12\x1d\n" +
 	"\n" +

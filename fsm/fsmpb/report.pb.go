@@ -3706,7 +3706,11 @@ type NodeReport struct {
 	// 0 without any.
 	CertificateExpiry int64 `protobuf:"varint,41,opt,name=certificate_expiry,json=certificateExpiry,proto3" json:"certificate_expiry,omitempty"`
 	// Settings with which the node accepts clients that it should refuse.
-	Warnings      []string `protobuf:"bytes,42,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,42,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Its region. If it does not answer, this is the region that the cluster remembers.
+	Region string `protobuf:"bytes,43,opt,name=region,proto3" json:"region,omitempty"`
+	// Whether it was started with --prefer-leader.
+	PreferLeader  bool `protobuf:"varint,44,opt,name=prefer_leader,json=preferLeader,proto3" json:"prefer_leader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3865,6 +3869,20 @@ func (x *NodeReport) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *NodeReport) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *NodeReport) GetPreferLeader() bool {
+	if x != nil {
+		return x.PreferLeader
+	}
+	return false
 }
 
 var File_fsm_fsmpb_report_proto protoreflect.FileDescriptor
@@ -4168,7 +4186,7 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x06\n" +
 	"\x02OK\x10\x01\x12\v\n" +
 	"\aFAILING\x10\x02\x12\v\n" +
-	"\aOVERDUE\x10\x03\"\xfa\x03\n" +
+	"\aOVERDUE\x10\x03\"\xb7\x04\n" +
 	"\n" +
 	"NodeReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -4191,7 +4209,9 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\bdraining\x18\x0e \x01(\bR\bdraining\x12'\n" +
 	"\x0fsupported_level\x18( \x01(\rR\x0esupportedLevel\x12-\n" +
 	"\x12certificate_expiry\x18) \x01(\x03R\x11certificateExpiry\x12\x1a\n" +
-	"\bwarnings\x18* \x03(\tR\bwarningsB.Z,github.com/org/envoy-control-plane/fsm/fsmpbb\x06proto3"
+	"\bwarnings\x18* \x03(\tR\bwarnings\x12\x16\n" +
+	"\x06region\x18+ \x01(\tR\x06region\x12#\n" +
+	"\rprefer_leader\x18, \x01(\bR\fpreferLeaderB.Z,github.com/org/envoy-control-plane/fsm/fsmpbb\x06proto3"
 
 var (
 	file_fsm_fsmpb_report_proto_rawDescOnce sync.Once

@@ -87,6 +87,7 @@ func nodeJSON(n *fsmpb.NodeReport) wire.Node {
 	return wire.Node{
 		ID: n.GetId(), Address: n.GetAddress(), Role: role, Leader: n.GetLeader(), Healthy: n.GetHealthy(),
 		Applied: n.GetApplied(), Streams: n.GetStreams(), Build: n.GetBuild(), Zone: n.GetZone(),
+		Region: n.GetRegion(), PreferLeader: n.GetPreferLeader(),
 		APIAddress: n.GetApiAddress(), XDSAddress: n.GetXdsAddress(), Reason: n.GetReason(),
 		Stale: n.GetStale(), Draining: n.GetDraining(), SupportedLevel: n.GetSupportedLevel(),
 		CertificateExpiry: rest.Time(n.GetCertificateExpiry()), Warning: strings.Join(n.GetWarnings(), "; "),

@@ -44,7 +44,9 @@ type Config struct {
 	RestoreUnsigned bool
 	vote            string // true, false or voteInitial
 	voter           bool   // read from vote
+	Region          string
 	zone            string
+	preferLeader    bool
 	staleAfter      time.Duration
 	finalizeAfter   time.Duration
 	replaceAfter    time.Duration
@@ -132,7 +134,9 @@ var Settings = []Setting{
 	{"from-cluster", "FROM_CLUSTER"},
 	{"restore-unsigned", "RESTORE_UNSIGNED"},
 	{"voter", "VOTER"},
+	{"region", "ECP_REGION"},
 	{"zone", "ZONE"},
+	{"prefer-leader", "PREFER_LEADER"},
 	{"stale-after", "STALE_AFTER"},
 	{"finalize-after", "FINALIZE_AFTER"},
 	{"replace-after", "REPLACE_AFTER"},
@@ -218,7 +222,7 @@ func (c *Config) Register(flags *pflag.FlagSet) {
 	flags.BoolVar(&c.RestoreUnsigned, "restore-unsigned", false, "accept a --restore backup that is not signed by a key in --secrets-key-file")
 	flags.StringVar(&c.vote, "voter", "true", "whether this node may be a Raft voter: true, false, or initial (true only if the node is in --initial-members)")
 	flags.Lookup("voter").NoOptDefVal = "true"
-	flags.StringVar(&c.zone, "zone", "", "failure domain of this node; the cluster spreads voters across zones")
+	c.registerPlacement(flags)
 	flags.DurationVar(&c.staleAfter, "stale-after", 30*time.Second, "how long a starting node waits for quorum "+
 		"before it serves proxies from the last state on its disk; 0: wait forever")
 	flags.DurationVar(&c.finalizeAfter, "finalize-after", 0, "finalize an upgrade (raise the feature level) "+

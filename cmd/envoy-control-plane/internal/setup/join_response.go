@@ -20,7 +20,8 @@ var (
 	// nodeSettings differ between nodes, or are written by join.
 	nodeSettings = []string{
 		"node-id", "data-dir", "bind", "advertise", "http-port", "metrics-port", "xds-port", "raft-port", "gossip-port",
-		"join", "bootstrap-expect", "initial-members", "restore", "from-cluster", "restore-unsigned", "voter", "zone",
+		"join", "bootstrap-expect", "initial-members", "restore", "from-cluster", "restore-unsigned", "voter",
+		"region", "zone", "prefer-leader",
 		"pki-dir", "secrets-key-file", "gossip-key-file", "jwt-secret-file", "in-cluster-dir",
 	}
 	// fileSettings name files that are not copied. The operator is told about them.

@@ -81,7 +81,7 @@ func newMachine(cmd *cobra.Command, names ...string) *machine {
 	cmd.Flags().BoolVar(&m.noStart, "no-start", false, "do not start the node, for service managers other than systemd")
 	all := pflag.NewFlagSet("", pflag.ContinueOnError)
 	(&config.Config{}).Register(all)
-	for _, name := range append(names, "node-id", "advertise", "bind", "zone",
+	for _, name := range append(names, "node-id", "advertise", "bind", "region", "zone", "prefer-leader",
 		"http-port", "metrics-port", "xds-port", "raft-port", "gossip-port") {
 		f := all.Lookup(name)
 		f.Usage = f.Usage[:strings.LastIndex(f.Usage, " [")] // the environment has no effect here
