@@ -271,6 +271,7 @@ func (t *transition) putBinding(c *fsmpb.PutBinding) (*fsmpb.Result, *Error) {
 	})
 	t.emit(&fsmpb.Event{Data: &fsmpb.Event_BindingPut{BindingPut: &fsmpb.BindingPut{
 		Name: c.Name, Subject: c.Subject, Group: c.Group, Email: email, Grant: c.Grant,
+		Previous: t.previousBinding(c.Name),
 	}}})
 	return &fsmpb.Result{Created: !exists}, nil
 }
@@ -285,7 +286,9 @@ func (t *transition) deleteBinding(c *fsmpb.DeleteBinding) (*fsmpb.Result, *Erro
 		return nil, Refusal(CodeBindingNotFound, "there is no binding %q", c.GetName())
 	}
 	t.storeBinding(c.Name, nil)
-	t.emit(&fsmpb.Event{Data: &fsmpb.Event_BindingDeleted{BindingDeleted: &fsmpb.BindingDeleted{Name: c.Name}}})
+	t.emit(&fsmpb.Event{Data: &fsmpb.Event_BindingDeleted{BindingDeleted: &fsmpb.BindingDeleted{
+		Name: c.Name, Previous: t.previousBinding(c.Name),
+	}}})
 	return &fsmpb.Result{}, nil
 }
 
@@ -317,7 +320,9 @@ func (t *transition) putToken(c *fsmpb.PutToken) (*fsmpb.Result, *Error) {
 	t.storeToken(c.Name, &fsmpb.Token{
 		Name: c.Name, Hash: c.Hash, Grant: c.Grant, ExpiresAt: c.ExpiresAt, Index: t.index, At: t.stamp, By: t.by,
 	})
-	t.emit(&fsmpb.Event{Data: &fsmpb.Event_TokenPut{TokenPut: &fsmpb.TokenPut{Name: c.Name, Grant: c.Grant, ExpiresAt: c.ExpiresAt}}})
+	t.emit(&fsmpb.Event{Data: &fsmpb.Event_TokenPut{TokenPut: &fsmpb.TokenPut{
+		Name: c.Name, Grant: c.Grant, ExpiresAt: c.ExpiresAt, Previous: t.previousToken(c.Name),
+	}}})
 	return &fsmpb.Result{Created: !exists}, nil
 }
 
@@ -326,7 +331,9 @@ func (t *transition) revokeToken(c *fsmpb.RevokeToken) (*fsmpb.Result, *Error) {
 		return nil, Refusal(CodeTokenNotFound, "there is no token %q", c.GetName())
 	}
 	t.storeToken(c.Name, nil)
-	t.emit(&fsmpb.Event{Data: &fsmpb.Event_TokenRevoked{TokenRevoked: &fsmpb.TokenRevoked{Name: c.Name}}})
+	t.emit(&fsmpb.Event{Data: &fsmpb.Event_TokenRevoked{TokenRevoked: &fsmpb.TokenRevoked{
+		Name: c.Name, Previous: t.previousToken(c.Name),
+	}}})
 	return &fsmpb.Result{}, nil
 }
 

@@ -51,6 +51,9 @@ type transition struct {
 	entryStamp int64
 
 	batched bool // the current command is a Batch
+
+	// approval is for the event of a rollout that the current command is about to move (audit.go).
+	approval fsmpb.Approval
 }
 
 // command applies one command. For a retry with a known idempotency key, it returns the stored
@@ -69,6 +72,7 @@ func (t *transition) command(c *fsmpb.Command) *fsmpb.Result {
 	}
 	before, emitted := t.State, len(t.events)
 	t.before, t.by, t.origin = &before, c.GetBy(), nil
+	t.approval = fsmpb.Approval_APPROVAL_UNSPECIFIED
 	if t.level >= LevelIdentity {
 		t.origin = c.GetOrigin()
 	}

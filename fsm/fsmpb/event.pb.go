@@ -24,6 +24,57 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Approval says how a command has passed the approvals of a strategy.
+type Approval int32
+
+const (
+	Approval_APPROVAL_UNSPECIFIED Approval = 0
+	Approval_GIVEN                Approval = 1
+	// At least one approval was skipped, even if the command has also given one.
+	Approval_SKIPPED Approval = 2
+)
+
+// Enum value maps for Approval.
+var (
+	Approval_name = map[int32]string{
+		0: "APPROVAL_UNSPECIFIED",
+		1: "GIVEN",
+		2: "SKIPPED",
+	}
+	Approval_value = map[string]int32{
+		"APPROVAL_UNSPECIFIED": 0,
+		"GIVEN":                1,
+		"SKIPPED":              2,
+	}
+)
+
+func (x Approval) Enum() *Approval {
+	p := new(Approval)
+	*p = x
+	return p
+}
+
+func (x Approval) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Approval) Descriptor() protoreflect.EnumDescriptor {
+	return file_fsm_fsmpb_event_proto_enumTypes[0].Descriptor()
+}
+
+func (Approval) Type() protoreflect.EnumType {
+	return &file_fsm_fsmpb_event_proto_enumTypes[0]
+}
+
+func (x Approval) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Approval.Descriptor instead.
+func (Approval) EnumDescriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{0}
+}
+
 type Event struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Contiguous over the cluster, within its epoch.
@@ -1319,12 +1370,15 @@ func (x *FleetDeleted) GetRevision() uint64 {
 }
 
 type RevisionCreated struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Revision      uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
-	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
-	Changed       []*Change              `protobuf:"bytes,3,rep,name=changed,proto3" json:"changed,omitempty"`
-	RollbackOf    uint64                 `protobuf:"varint,4,opt,name=rollback_of,json=rollbackOf,proto3" json:"rollback_of,omitempty"`
-	RevertOf      uint64                 `protobuf:"varint,5,opt,name=revert_of,json=revertOf,proto3" json:"revert_of,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Revision   uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
+	Message    string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	Changed    []*Change              `protobuf:"bytes,3,rep,name=changed,proto3" json:"changed,omitempty"`
+	RollbackOf uint64                 `protobuf:"varint,4,opt,name=rollback_of,json=rollbackOf,proto3" json:"rollback_of,omitempty"`
+	RevertOf   uint64                 `protobuf:"varint,5,opt,name=revert_of,json=revertOf,proto3" json:"revert_of,omitempty"`
+	// SKIPPED if the revision is delivered without an approval that its fleet's strategy, or an
+	// unfinished change that it contains, requires. Needs LevelRevocations.
+	Approval      Approval `protobuf:"varint,6,opt,name=approval,proto3,enum=ecp.fsm.v1.Approval" json:"approval,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1392,6 +1446,13 @@ func (x *RevisionCreated) GetRevertOf() uint64 {
 		return x.RevertOf
 	}
 	return 0
+}
+
+func (x *RevisionCreated) GetApproval() Approval {
+	if x != nil {
+		return x.Approval
+	}
+	return Approval_APPROVAL_UNSPECIFIED
 }
 
 type EndpointsPut struct {
@@ -3247,6 +3308,7 @@ type BindingPut struct {
 	Group         string                 `protobuf:"bytes,3,opt,name=group,proto3" json:"group,omitempty"`
 	Grant         *Grant                 `protobuf:"bytes,4,opt,name=grant,proto3" json:"grant,omitempty"`
 	Email         string                 `protobuf:"bytes,5,opt,name=email,proto3" json:"email,omitempty"`
+	Previous      *PreviousGrant         `protobuf:"bytes,6,opt,name=previous,proto3" json:"previous,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3316,9 +3378,17 @@ func (x *BindingPut) GetEmail() string {
 	return ""
 }
 
+func (x *BindingPut) GetPrevious() *PreviousGrant {
+	if x != nil {
+		return x.Previous
+	}
+	return nil
+}
+
 type BindingDeleted struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Previous      *PreviousGrant         `protobuf:"bytes,2,opt,name=previous,proto3" json:"previous,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3360,18 +3430,97 @@ func (x *BindingDeleted) GetName() string {
 	return ""
 }
 
+func (x *BindingDeleted) GetPrevious() *PreviousGrant {
+	if x != nil {
+		return x.Previous
+	}
+	return nil
+}
+
+// PreviousGrant is the role that a binding or token had until an event replaced or removed it. It is
+// absent below LevelRevocations.
+type PreviousGrant struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Grant *Grant                 `protobuf:"bytes,1,opt,name=grant,proto3" json:"grant,omitempty"`
+	// The holder of a binding.
+	Subject       string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	Group         string `protobuf:"bytes,3,opt,name=group,proto3" json:"group,omitempty"`
+	Email         string `protobuf:"bytes,4,opt,name=email,proto3" json:"email,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreviousGrant) Reset() {
+	*x = PreviousGrant{}
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreviousGrant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreviousGrant) ProtoMessage() {}
+
+func (x *PreviousGrant) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreviousGrant.ProtoReflect.Descriptor instead.
+func (*PreviousGrant) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *PreviousGrant) GetGrant() *Grant {
+	if x != nil {
+		return x.Grant
+	}
+	return nil
+}
+
+func (x *PreviousGrant) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *PreviousGrant) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *PreviousGrant) GetEmail() string {
+	if x != nil {
+		return x.Email
+	}
+	return ""
+}
+
 type TokenPut struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Grant         *Grant                 `protobuf:"bytes,2,opt,name=grant,proto3" json:"grant,omitempty"`
 	ExpiresAt     int64                  `protobuf:"varint,3,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	Previous      *PreviousGrant         `protobuf:"bytes,4,opt,name=previous,proto3" json:"previous,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TokenPut) Reset() {
 	*x = TokenPut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3383,7 +3532,7 @@ func (x *TokenPut) String() string {
 func (*TokenPut) ProtoMessage() {}
 
 func (x *TokenPut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3396,7 +3545,7 @@ func (x *TokenPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenPut.ProtoReflect.Descriptor instead.
 func (*TokenPut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *TokenPut) GetName() string {
@@ -3420,21 +3569,30 @@ func (x *TokenPut) GetExpiresAt() int64 {
 	return 0
 }
 
+func (x *TokenPut) GetPrevious() *PreviousGrant {
+	if x != nil {
+		return x.Previous
+	}
+	return nil
+}
+
 type TokenRevoked struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Of a signed token its credential.
 	Name   string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Signed bool   `protobuf:"varint,2,opt,name=signed,proto3" json:"signed,omitempty"`
 	// Of a signed one.
-	NotAfter      int64  `protobuf:"varint,3,opt,name=not_after,json=notAfter,proto3" json:"not_after,omitempty"`
-	Message       string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	NotAfter int64  `protobuf:"varint,3,opt,name=not_after,json=notAfter,proto3" json:"not_after,omitempty"`
+	Message  string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	// Absent for a signed one.
+	Previous      *PreviousGrant `protobuf:"bytes,5,opt,name=previous,proto3" json:"previous,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TokenRevoked) Reset() {
 	*x = TokenRevoked{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3446,7 +3604,7 @@ func (x *TokenRevoked) String() string {
 func (*TokenRevoked) ProtoMessage() {}
 
 func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3459,7 +3617,7 @@ func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoked.ProtoReflect.Descriptor instead.
 func (*TokenRevoked) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{43}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TokenRevoked) GetName() string {
@@ -3490,6 +3648,13 @@ func (x *TokenRevoked) GetMessage() string {
 	return ""
 }
 
+func (x *TokenRevoked) GetPrevious() *PreviousGrant {
+	if x != nil {
+		return x.Previous
+	}
+	return nil
+}
+
 type CertificateRevoked struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Fingerprint   string                 `protobuf:"bytes,1,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
@@ -3501,7 +3666,7 @@ type CertificateRevoked struct {
 
 func (x *CertificateRevoked) Reset() {
 	*x = CertificateRevoked{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3513,7 +3678,7 @@ func (x *CertificateRevoked) String() string {
 func (*CertificateRevoked) ProtoMessage() {}
 
 func (x *CertificateRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3526,7 +3691,7 @@ func (x *CertificateRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateRevoked.ProtoReflect.Descriptor instead.
 func (*CertificateRevoked) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{44}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CertificateRevoked) GetFingerprint() string {
@@ -3561,14 +3726,16 @@ type RolloutMoved struct {
 	Step  uint32 `protobuf:"varint,5,opt,name=step,proto3" json:"step,omitempty"`
 	Steps uint32 `protobuf:"varint,6,opt,name=steps,proto3" json:"steps,omitempty"`
 	// How many proxies the step has.
-	Proxies       uint32 `protobuf:"varint,7,opt,name=proxies,proto3" json:"proxies,omitempty"`
+	Proxies uint32 `protobuf:"varint,7,opt,name=proxies,proto3" json:"proxies,omitempty"`
+	// Set if an operator has moved the rollout past an approval. Needs LevelRevocations.
+	Approval      Approval `protobuf:"varint,8,opt,name=approval,proto3,enum=ecp.fsm.v1.Approval" json:"approval,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RolloutMoved) Reset() {
 	*x = RolloutMoved{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3580,7 +3747,7 @@ func (x *RolloutMoved) String() string {
 func (*RolloutMoved) ProtoMessage() {}
 
 func (x *RolloutMoved) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3593,7 +3760,7 @@ func (x *RolloutMoved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutMoved.ProtoReflect.Descriptor instead.
 func (*RolloutMoved) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{45}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RolloutMoved) GetFrom() uint64 {
@@ -3643,6 +3810,13 @@ func (x *RolloutMoved) GetProxies() uint32 {
 		return x.Proxies
 	}
 	return 0
+}
+
+func (x *RolloutMoved) GetApproval() Approval {
+	if x != nil {
+		return x.Approval
+	}
+	return Approval_APPROVAL_UNSPECIFIED
 }
 
 var File_fsm_fsmpb_event_proto protoreflect.FileDescriptor
@@ -3745,14 +3919,15 @@ const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"*\n" +
 	"\fFleetDeleted\x12\x1a\n" +
-	"\brevision\x18\x01 \x01(\x04R\brevision\"\xb3\x01\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\"\xe5\x01\n" +
 	"\x0fRevisionCreated\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12,\n" +
 	"\achanged\x18\x03 \x03(\v2\x12.ecp.fsm.v1.ChangeR\achanged\x12\x1f\n" +
 	"\vrollback_of\x18\x04 \x01(\x04R\n" +
 	"rollbackOf\x12\x1b\n" +
-	"\trevert_of\x18\x05 \x01(\x04R\brevertOf\"B\n" +
+	"\trevert_of\x18\x05 \x01(\x04R\brevertOf\x120\n" +
+	"\bapproval\x18\x06 \x01(\x0e2\x14.ecp.fsm.v1.ApprovalR\bapproval\"B\n" +
 	"\fEndpointsPut\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\",\n" +
@@ -3875,30 +4050,39 @@ const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x124\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x1e.ecp.fsm.v1.SourceStatus.StateR\x05state\x12\x16\n" +
 	"\x06detail\x18\x03 \x01(\tR\x06detail\x12;\n" +
-	"\bservices\x18\x04 \x03(\v2\x1f.ecp.fsm.v1.SourceServiceStatusR\bservices\"\x8f\x01\n" +
+	"\bservices\x18\x04 \x03(\v2\x1f.ecp.fsm.v1.SourceServiceStatusR\bservices\"\xc6\x01\n" +
 	"\n" +
 	"BindingPut\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x14\n" +
 	"\x05group\x18\x03 \x01(\tR\x05group\x12'\n" +
 	"\x05grant\x18\x04 \x01(\v2\x11.ecp.fsm.v1.GrantR\x05grant\x12\x14\n" +
-	"\x05email\x18\x05 \x01(\tR\x05email\"$\n" +
+	"\x05email\x18\x05 \x01(\tR\x05email\x125\n" +
+	"\bprevious\x18\x06 \x01(\v2\x19.ecp.fsm.v1.PreviousGrantR\bprevious\"[\n" +
 	"\x0eBindingDeleted\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"f\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x125\n" +
+	"\bprevious\x18\x02 \x01(\v2\x19.ecp.fsm.v1.PreviousGrantR\bprevious\"~\n" +
+	"\rPreviousGrant\x12'\n" +
+	"\x05grant\x18\x01 \x01(\v2\x11.ecp.fsm.v1.GrantR\x05grant\x12\x18\n" +
+	"\asubject\x18\x02 \x01(\tR\asubject\x12\x14\n" +
+	"\x05group\x18\x03 \x01(\tR\x05group\x12\x14\n" +
+	"\x05email\x18\x04 \x01(\tR\x05email\"\x9d\x01\n" +
 	"\bTokenPut\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\x05grant\x18\x02 \x01(\v2\x11.ecp.fsm.v1.GrantR\x05grant\x12\x1d\n" +
 	"\n" +
-	"expires_at\x18\x03 \x01(\x03R\texpiresAt\"q\n" +
+	"expires_at\x18\x03 \x01(\x03R\texpiresAt\x125\n" +
+	"\bprevious\x18\x04 \x01(\v2\x19.ecp.fsm.v1.PreviousGrantR\bprevious\"\xa8\x01\n" +
 	"\fTokenRevoked\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06signed\x18\x02 \x01(\bR\x06signed\x12\x1b\n" +
 	"\tnot_after\x18\x03 \x01(\x03R\bnotAfter\x12\x18\n" +
-	"\amessage\x18\x04 \x01(\tR\amessage\"m\n" +
+	"\amessage\x18\x04 \x01(\tR\amessage\x125\n" +
+	"\bprevious\x18\x05 \x01(\v2\x19.ecp.fsm.v1.PreviousGrantR\bprevious\"m\n" +
 	"\x12CertificateRevoked\x12 \n" +
 	"\vfingerprint\x18\x01 \x01(\tR\vfingerprint\x12\x1b\n" +
 	"\tnot_after\x18\x02 \x01(\x03R\bnotAfter\x12\x18\n" +
-	"\amessage\x18\x03 \x01(\tR\amessage\"\xbf\x01\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\"\xf1\x01\n" +
 	"\fRolloutMoved\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\x04R\x02to\x12/\n" +
@@ -3906,7 +4090,12 @@ const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04step\x18\x05 \x01(\rR\x04step\x12\x14\n" +
 	"\x05steps\x18\x06 \x01(\rR\x05steps\x12\x18\n" +
-	"\aproxies\x18\a \x01(\rR\aproxiesB.Z,github.com/org/envoy-control-plane/fsm/fsmpbb\x06proto3"
+	"\aproxies\x18\a \x01(\rR\aproxies\x120\n" +
+	"\bapproval\x18\b \x01(\x0e2\x14.ecp.fsm.v1.ApprovalR\bapproval*<\n" +
+	"\bApproval\x12\x18\n" +
+	"\x14APPROVAL_UNSPECIFIED\x10\x00\x12\t\n" +
+	"\x05GIVEN\x10\x01\x12\v\n" +
+	"\aSKIPPED\x10\x02B.Z,github.com/org/envoy-control-plane/fsm/fsmpbb\x06proto3"
 
 var (
 	file_fsm_fsmpb_event_proto_rawDescOnce sync.Once
@@ -3920,170 +4109,180 @@ func file_fsm_fsmpb_event_proto_rawDescGZIP() []byte {
 	return file_fsm_fsmpb_event_proto_rawDescData
 }
 
-var file_fsm_fsmpb_event_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_fsm_fsmpb_event_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_fsm_fsmpb_event_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_fsm_fsmpb_event_proto_goTypes = []any{
-	(*Event)(nil),               // 0: ecp.fsm.v1.Event
-	(*ClusterInitialized)(nil),  // 1: ecp.fsm.v1.ClusterInitialized
-	(*TenantPut)(nil),           // 2: ecp.fsm.v1.TenantPut
-	(*TenantDeleted)(nil),       // 3: ecp.fsm.v1.TenantDeleted
-	(*FleetPut)(nil),            // 4: ecp.fsm.v1.FleetPut
-	(*FleetDeleted)(nil),        // 5: ecp.fsm.v1.FleetDeleted
-	(*RevisionCreated)(nil),     // 6: ecp.fsm.v1.RevisionCreated
-	(*EndpointsPut)(nil),        // 7: ecp.fsm.v1.EndpointsPut
-	(*EndpointsDeleted)(nil),    // 8: ecp.fsm.v1.EndpointsDeleted
-	(*SecretsResealed)(nil),     // 9: ecp.fsm.v1.SecretsResealed
-	(*SecretPut)(nil),           // 10: ecp.fsm.v1.SecretPut
-	(*SecretDeleted)(nil),       // 11: ecp.fsm.v1.SecretDeleted
-	(*ProxyConnected)(nil),      // 12: ecp.fsm.v1.ProxyConnected
-	(*ProxyDisconnected)(nil),   // 13: ecp.fsm.v1.ProxyDisconnected
-	(*ProxyRejected)(nil),       // 14: ecp.fsm.v1.ProxyRejected
-	(*ProxyRecovered)(nil),      // 15: ecp.fsm.v1.ProxyRecovered
-	(*ProxyDeleted)(nil),        // 16: ecp.fsm.v1.ProxyDeleted
-	(*ProxiesRetired)(nil),      // 17: ecp.fsm.v1.ProxiesRetired
-	(*ProxyCollapsed)(nil),      // 18: ecp.fsm.v1.ProxyCollapsed
-	(*ArchiveConfigured)(nil),   // 19: ecp.fsm.v1.ArchiveConfigured
-	(*StateRestored)(nil),       // 20: ecp.fsm.v1.StateRestored
-	(*StateReverted)(nil),       // 21: ecp.fsm.v1.StateReverted
-	(*ReadOnlySet)(nil),         // 22: ecp.fsm.v1.ReadOnlySet
-	(*TimeRewound)(nil),         // 23: ecp.fsm.v1.TimeRewound
-	(*LevelRaised)(nil),         // 24: ecp.fsm.v1.LevelRaised
-	(*MemberChanged)(nil),       // 25: ecp.fsm.v1.MemberChanged
-	(*LeaderElected)(nil),       // 26: ecp.fsm.v1.LeaderElected
-	(*BudgetSet)(nil),           // 27: ecp.fsm.v1.BudgetSet
-	(*AccountPut)(nil),          // 28: ecp.fsm.v1.AccountPut
-	(*IssuerPut)(nil),           // 29: ecp.fsm.v1.IssuerPut
-	(*IssuerDeleted)(nil),       // 30: ecp.fsm.v1.IssuerDeleted
-	(*CertificatePut)(nil),      // 31: ecp.fsm.v1.CertificatePut
-	(*CertificateDeleted)(nil),  // 32: ecp.fsm.v1.CertificateDeleted
-	(*CertificateFailed)(nil),   // 33: ecp.fsm.v1.CertificateFailed
-	(*SourcePut)(nil),           // 34: ecp.fsm.v1.SourcePut
-	(*SourceDeleted)(nil),       // 35: ecp.fsm.v1.SourceDeleted
-	(*SourceReleased)(nil),      // 36: ecp.fsm.v1.SourceReleased
-	(*EndpointsDiscovered)(nil), // 37: ecp.fsm.v1.EndpointsDiscovered
-	(*DiscoveredService)(nil),   // 38: ecp.fsm.v1.DiscoveredService
-	(*SourceChanged)(nil),       // 39: ecp.fsm.v1.SourceChanged
-	(*BindingPut)(nil),          // 40: ecp.fsm.v1.BindingPut
-	(*BindingDeleted)(nil),      // 41: ecp.fsm.v1.BindingDeleted
-	(*TokenPut)(nil),            // 42: ecp.fsm.v1.TokenPut
-	(*TokenRevoked)(nil),        // 43: ecp.fsm.v1.TokenRevoked
-	(*CertificateRevoked)(nil),  // 44: ecp.fsm.v1.CertificateRevoked
-	(*RolloutMoved)(nil),        // 45: ecp.fsm.v1.RolloutMoved
-	nil,                         // 46: ecp.fsm.v1.TenantPut.LabelsEntry
-	nil,                         // 47: ecp.fsm.v1.FleetPut.LabelsEntry
-	nil,                         // 48: ecp.fsm.v1.ProxyConnected.LabelsEntry
-	(*Origin)(nil),              // 49: ecp.fsm.v1.Origin
-	(*JoinTokenPut)(nil),        // 50: ecp.fsm.v1.JoinTokenPut
-	(*JoinTokenRevoked)(nil),    // 51: ecp.fsm.v1.JoinTokenRevoked
-	(*AgentJoined)(nil),         // 52: ecp.fsm.v1.AgentJoined
-	(*AgentRemoved)(nil),        // 53: ecp.fsm.v1.AgentRemoved
-	(*AgentDrained)(nil),        // 54: ecp.fsm.v1.AgentDrained
-	(*ProxyCrashed)(nil),        // 55: ecp.fsm.v1.ProxyCrashed
-	(*InvitationRedeemed)(nil),  // 56: ecp.fsm.v1.InvitationRedeemed
-	(*UpgradeMoved)(nil),        // 57: ecp.fsm.v1.UpgradeMoved
-	(*Convergence)(nil),         // 58: ecp.fsm.v1.Convergence
-	(*Resource)(nil),            // 59: ecp.fsm.v1.Resource
-	(*Identity)(nil),            // 60: ecp.fsm.v1.Identity
-	(*FleetSettings)(nil),       // 61: ecp.fsm.v1.FleetSettings
-	(*Change)(nil),              // 62: ecp.fsm.v1.Change
-	(*SecretInfo)(nil),          // 63: ecp.fsm.v1.SecretInfo
-	(*Stream)(nil),              // 64: ecp.fsm.v1.Stream
-	(*Locality)(nil),            // 65: ecp.fsm.v1.Locality
-	(*Rejection)(nil),           // 66: ecp.fsm.v1.Rejection
-	(*ArchiveSettings)(nil),     // 67: ecp.fsm.v1.ArchiveSettings
-	(Member_Role)(0),            // 68: ecp.fsm.v1.Member.Role
-	(SourceStatus_State)(0),     // 69: ecp.fsm.v1.SourceStatus.State
-	(*SourceServiceStatus)(nil), // 70: ecp.fsm.v1.SourceServiceStatus
-	(*Grant)(nil),               // 71: ecp.fsm.v1.Grant
-	(Rollout_State)(0),          // 72: ecp.fsm.v1.Rollout.State
+	(Approval)(0),               // 0: ecp.fsm.v1.Approval
+	(*Event)(nil),               // 1: ecp.fsm.v1.Event
+	(*ClusterInitialized)(nil),  // 2: ecp.fsm.v1.ClusterInitialized
+	(*TenantPut)(nil),           // 3: ecp.fsm.v1.TenantPut
+	(*TenantDeleted)(nil),       // 4: ecp.fsm.v1.TenantDeleted
+	(*FleetPut)(nil),            // 5: ecp.fsm.v1.FleetPut
+	(*FleetDeleted)(nil),        // 6: ecp.fsm.v1.FleetDeleted
+	(*RevisionCreated)(nil),     // 7: ecp.fsm.v1.RevisionCreated
+	(*EndpointsPut)(nil),        // 8: ecp.fsm.v1.EndpointsPut
+	(*EndpointsDeleted)(nil),    // 9: ecp.fsm.v1.EndpointsDeleted
+	(*SecretsResealed)(nil),     // 10: ecp.fsm.v1.SecretsResealed
+	(*SecretPut)(nil),           // 11: ecp.fsm.v1.SecretPut
+	(*SecretDeleted)(nil),       // 12: ecp.fsm.v1.SecretDeleted
+	(*ProxyConnected)(nil),      // 13: ecp.fsm.v1.ProxyConnected
+	(*ProxyDisconnected)(nil),   // 14: ecp.fsm.v1.ProxyDisconnected
+	(*ProxyRejected)(nil),       // 15: ecp.fsm.v1.ProxyRejected
+	(*ProxyRecovered)(nil),      // 16: ecp.fsm.v1.ProxyRecovered
+	(*ProxyDeleted)(nil),        // 17: ecp.fsm.v1.ProxyDeleted
+	(*ProxiesRetired)(nil),      // 18: ecp.fsm.v1.ProxiesRetired
+	(*ProxyCollapsed)(nil),      // 19: ecp.fsm.v1.ProxyCollapsed
+	(*ArchiveConfigured)(nil),   // 20: ecp.fsm.v1.ArchiveConfigured
+	(*StateRestored)(nil),       // 21: ecp.fsm.v1.StateRestored
+	(*StateReverted)(nil),       // 22: ecp.fsm.v1.StateReverted
+	(*ReadOnlySet)(nil),         // 23: ecp.fsm.v1.ReadOnlySet
+	(*TimeRewound)(nil),         // 24: ecp.fsm.v1.TimeRewound
+	(*LevelRaised)(nil),         // 25: ecp.fsm.v1.LevelRaised
+	(*MemberChanged)(nil),       // 26: ecp.fsm.v1.MemberChanged
+	(*LeaderElected)(nil),       // 27: ecp.fsm.v1.LeaderElected
+	(*BudgetSet)(nil),           // 28: ecp.fsm.v1.BudgetSet
+	(*AccountPut)(nil),          // 29: ecp.fsm.v1.AccountPut
+	(*IssuerPut)(nil),           // 30: ecp.fsm.v1.IssuerPut
+	(*IssuerDeleted)(nil),       // 31: ecp.fsm.v1.IssuerDeleted
+	(*CertificatePut)(nil),      // 32: ecp.fsm.v1.CertificatePut
+	(*CertificateDeleted)(nil),  // 33: ecp.fsm.v1.CertificateDeleted
+	(*CertificateFailed)(nil),   // 34: ecp.fsm.v1.CertificateFailed
+	(*SourcePut)(nil),           // 35: ecp.fsm.v1.SourcePut
+	(*SourceDeleted)(nil),       // 36: ecp.fsm.v1.SourceDeleted
+	(*SourceReleased)(nil),      // 37: ecp.fsm.v1.SourceReleased
+	(*EndpointsDiscovered)(nil), // 38: ecp.fsm.v1.EndpointsDiscovered
+	(*DiscoveredService)(nil),   // 39: ecp.fsm.v1.DiscoveredService
+	(*SourceChanged)(nil),       // 40: ecp.fsm.v1.SourceChanged
+	(*BindingPut)(nil),          // 41: ecp.fsm.v1.BindingPut
+	(*BindingDeleted)(nil),      // 42: ecp.fsm.v1.BindingDeleted
+	(*PreviousGrant)(nil),       // 43: ecp.fsm.v1.PreviousGrant
+	(*TokenPut)(nil),            // 44: ecp.fsm.v1.TokenPut
+	(*TokenRevoked)(nil),        // 45: ecp.fsm.v1.TokenRevoked
+	(*CertificateRevoked)(nil),  // 46: ecp.fsm.v1.CertificateRevoked
+	(*RolloutMoved)(nil),        // 47: ecp.fsm.v1.RolloutMoved
+	nil,                         // 48: ecp.fsm.v1.TenantPut.LabelsEntry
+	nil,                         // 49: ecp.fsm.v1.FleetPut.LabelsEntry
+	nil,                         // 50: ecp.fsm.v1.ProxyConnected.LabelsEntry
+	(*Origin)(nil),              // 51: ecp.fsm.v1.Origin
+	(*JoinTokenPut)(nil),        // 52: ecp.fsm.v1.JoinTokenPut
+	(*JoinTokenRevoked)(nil),    // 53: ecp.fsm.v1.JoinTokenRevoked
+	(*AgentJoined)(nil),         // 54: ecp.fsm.v1.AgentJoined
+	(*AgentRemoved)(nil),        // 55: ecp.fsm.v1.AgentRemoved
+	(*AgentDrained)(nil),        // 56: ecp.fsm.v1.AgentDrained
+	(*ProxyCrashed)(nil),        // 57: ecp.fsm.v1.ProxyCrashed
+	(*InvitationRedeemed)(nil),  // 58: ecp.fsm.v1.InvitationRedeemed
+	(*UpgradeMoved)(nil),        // 59: ecp.fsm.v1.UpgradeMoved
+	(*Convergence)(nil),         // 60: ecp.fsm.v1.Convergence
+	(*Resource)(nil),            // 61: ecp.fsm.v1.Resource
+	(*Identity)(nil),            // 62: ecp.fsm.v1.Identity
+	(*FleetSettings)(nil),       // 63: ecp.fsm.v1.FleetSettings
+	(*Change)(nil),              // 64: ecp.fsm.v1.Change
+	(*SecretInfo)(nil),          // 65: ecp.fsm.v1.SecretInfo
+	(*Stream)(nil),              // 66: ecp.fsm.v1.Stream
+	(*Locality)(nil),            // 67: ecp.fsm.v1.Locality
+	(*Rejection)(nil),           // 68: ecp.fsm.v1.Rejection
+	(*ArchiveSettings)(nil),     // 69: ecp.fsm.v1.ArchiveSettings
+	(Member_Role)(0),            // 70: ecp.fsm.v1.Member.Role
+	(SourceStatus_State)(0),     // 71: ecp.fsm.v1.SourceStatus.State
+	(*SourceServiceStatus)(nil), // 72: ecp.fsm.v1.SourceServiceStatus
+	(*Grant)(nil),               // 73: ecp.fsm.v1.Grant
+	(Rollout_State)(0),          // 74: ecp.fsm.v1.Rollout.State
 }
 var file_fsm_fsmpb_event_proto_depIdxs = []int32{
-	49, // 0: ecp.fsm.v1.Event.origin:type_name -> ecp.fsm.v1.Origin
-	1,  // 1: ecp.fsm.v1.Event.cluster_initialized:type_name -> ecp.fsm.v1.ClusterInitialized
-	2,  // 2: ecp.fsm.v1.Event.tenant_put:type_name -> ecp.fsm.v1.TenantPut
-	3,  // 3: ecp.fsm.v1.Event.tenant_deleted:type_name -> ecp.fsm.v1.TenantDeleted
-	4,  // 4: ecp.fsm.v1.Event.fleet_put:type_name -> ecp.fsm.v1.FleetPut
-	5,  // 5: ecp.fsm.v1.Event.fleet_deleted:type_name -> ecp.fsm.v1.FleetDeleted
-	6,  // 6: ecp.fsm.v1.Event.revision_created:type_name -> ecp.fsm.v1.RevisionCreated
-	7,  // 7: ecp.fsm.v1.Event.endpoints_put:type_name -> ecp.fsm.v1.EndpointsPut
-	8,  // 8: ecp.fsm.v1.Event.endpoints_deleted:type_name -> ecp.fsm.v1.EndpointsDeleted
-	12, // 9: ecp.fsm.v1.Event.proxy_connected:type_name -> ecp.fsm.v1.ProxyConnected
-	13, // 10: ecp.fsm.v1.Event.proxy_disconnected:type_name -> ecp.fsm.v1.ProxyDisconnected
-	14, // 11: ecp.fsm.v1.Event.proxy_rejected:type_name -> ecp.fsm.v1.ProxyRejected
-	15, // 12: ecp.fsm.v1.Event.proxy_recovered:type_name -> ecp.fsm.v1.ProxyRecovered
-	16, // 13: ecp.fsm.v1.Event.proxy_deleted:type_name -> ecp.fsm.v1.ProxyDeleted
-	17, // 14: ecp.fsm.v1.Event.proxies_retired:type_name -> ecp.fsm.v1.ProxiesRetired
-	18, // 15: ecp.fsm.v1.Event.proxy_collapsed:type_name -> ecp.fsm.v1.ProxyCollapsed
-	19, // 16: ecp.fsm.v1.Event.archive_configured:type_name -> ecp.fsm.v1.ArchiveConfigured
-	10, // 17: ecp.fsm.v1.Event.secret_put:type_name -> ecp.fsm.v1.SecretPut
-	11, // 18: ecp.fsm.v1.Event.secret_deleted:type_name -> ecp.fsm.v1.SecretDeleted
-	20, // 19: ecp.fsm.v1.Event.state_restored:type_name -> ecp.fsm.v1.StateRestored
-	21, // 20: ecp.fsm.v1.Event.state_reverted:type_name -> ecp.fsm.v1.StateReverted
-	27, // 21: ecp.fsm.v1.Event.budget_set:type_name -> ecp.fsm.v1.BudgetSet
-	40, // 22: ecp.fsm.v1.Event.binding_put:type_name -> ecp.fsm.v1.BindingPut
-	41, // 23: ecp.fsm.v1.Event.binding_deleted:type_name -> ecp.fsm.v1.BindingDeleted
-	42, // 24: ecp.fsm.v1.Event.token_put:type_name -> ecp.fsm.v1.TokenPut
-	43, // 25: ecp.fsm.v1.Event.token_revoked:type_name -> ecp.fsm.v1.TokenRevoked
-	44, // 26: ecp.fsm.v1.Event.certificate_revoked:type_name -> ecp.fsm.v1.CertificateRevoked
-	45, // 27: ecp.fsm.v1.Event.rollout_moved:type_name -> ecp.fsm.v1.RolloutMoved
-	28, // 28: ecp.fsm.v1.Event.account_put:type_name -> ecp.fsm.v1.AccountPut
-	29, // 29: ecp.fsm.v1.Event.issuer_put:type_name -> ecp.fsm.v1.IssuerPut
-	30, // 30: ecp.fsm.v1.Event.issuer_deleted:type_name -> ecp.fsm.v1.IssuerDeleted
-	31, // 31: ecp.fsm.v1.Event.certificate_put:type_name -> ecp.fsm.v1.CertificatePut
-	32, // 32: ecp.fsm.v1.Event.certificate_deleted:type_name -> ecp.fsm.v1.CertificateDeleted
-	33, // 33: ecp.fsm.v1.Event.certificate_failed:type_name -> ecp.fsm.v1.CertificateFailed
-	34, // 34: ecp.fsm.v1.Event.source_put:type_name -> ecp.fsm.v1.SourcePut
-	35, // 35: ecp.fsm.v1.Event.source_deleted:type_name -> ecp.fsm.v1.SourceDeleted
-	36, // 36: ecp.fsm.v1.Event.source_released:type_name -> ecp.fsm.v1.SourceReleased
-	37, // 37: ecp.fsm.v1.Event.endpoints_discovered:type_name -> ecp.fsm.v1.EndpointsDiscovered
-	39, // 38: ecp.fsm.v1.Event.source_changed:type_name -> ecp.fsm.v1.SourceChanged
-	50, // 39: ecp.fsm.v1.Event.join_token_put:type_name -> ecp.fsm.v1.JoinTokenPut
-	51, // 40: ecp.fsm.v1.Event.join_token_revoked:type_name -> ecp.fsm.v1.JoinTokenRevoked
-	52, // 41: ecp.fsm.v1.Event.agent_joined:type_name -> ecp.fsm.v1.AgentJoined
-	53, // 42: ecp.fsm.v1.Event.agent_removed:type_name -> ecp.fsm.v1.AgentRemoved
-	54, // 43: ecp.fsm.v1.Event.agent_drained:type_name -> ecp.fsm.v1.AgentDrained
-	55, // 44: ecp.fsm.v1.Event.proxy_crashed:type_name -> ecp.fsm.v1.ProxyCrashed
-	56, // 45: ecp.fsm.v1.Event.invitation_redeemed:type_name -> ecp.fsm.v1.InvitationRedeemed
-	57, // 46: ecp.fsm.v1.Event.upgrade_moved:type_name -> ecp.fsm.v1.UpgradeMoved
-	9,  // 47: ecp.fsm.v1.Event.secrets_resealed:type_name -> ecp.fsm.v1.SecretsResealed
-	22, // 48: ecp.fsm.v1.Event.read_only_set:type_name -> ecp.fsm.v1.ReadOnlySet
-	24, // 49: ecp.fsm.v1.Event.level_raised:type_name -> ecp.fsm.v1.LevelRaised
-	23, // 50: ecp.fsm.v1.Event.time_rewound:type_name -> ecp.fsm.v1.TimeRewound
-	25, // 51: ecp.fsm.v1.Event.member_added:type_name -> ecp.fsm.v1.MemberChanged
-	25, // 52: ecp.fsm.v1.Event.member_promoted:type_name -> ecp.fsm.v1.MemberChanged
-	25, // 53: ecp.fsm.v1.Event.member_demoted:type_name -> ecp.fsm.v1.MemberChanged
-	25, // 54: ecp.fsm.v1.Event.member_moved:type_name -> ecp.fsm.v1.MemberChanged
-	25, // 55: ecp.fsm.v1.Event.member_removed:type_name -> ecp.fsm.v1.MemberChanged
-	26, // 56: ecp.fsm.v1.Event.leader_elected:type_name -> ecp.fsm.v1.LeaderElected
-	58, // 57: ecp.fsm.v1.Event.convergence_recorded:type_name -> ecp.fsm.v1.Convergence
-	59, // 58: ecp.fsm.v1.Event.resources:type_name -> ecp.fsm.v1.Resource
-	60, // 59: ecp.fsm.v1.ClusterInitialized.identity:type_name -> ecp.fsm.v1.Identity
-	46, // 60: ecp.fsm.v1.TenantPut.labels:type_name -> ecp.fsm.v1.TenantPut.LabelsEntry
-	47, // 61: ecp.fsm.v1.FleetPut.labels:type_name -> ecp.fsm.v1.FleetPut.LabelsEntry
-	61, // 62: ecp.fsm.v1.FleetPut.settings:type_name -> ecp.fsm.v1.FleetSettings
-	62, // 63: ecp.fsm.v1.RevisionCreated.changed:type_name -> ecp.fsm.v1.Change
-	63, // 64: ecp.fsm.v1.SecretPut.info:type_name -> ecp.fsm.v1.SecretInfo
-	64, // 65: ecp.fsm.v1.ProxyConnected.stream:type_name -> ecp.fsm.v1.Stream
-	65, // 66: ecp.fsm.v1.ProxyConnected.locality:type_name -> ecp.fsm.v1.Locality
-	48, // 67: ecp.fsm.v1.ProxyConnected.labels:type_name -> ecp.fsm.v1.ProxyConnected.LabelsEntry
-	64, // 68: ecp.fsm.v1.ProxyDisconnected.stream:type_name -> ecp.fsm.v1.Stream
-	66, // 69: ecp.fsm.v1.ProxyRejected.rejection:type_name -> ecp.fsm.v1.Rejection
-	66, // 70: ecp.fsm.v1.ProxyCollapsed.rejections:type_name -> ecp.fsm.v1.Rejection
-	67, // 71: ecp.fsm.v1.ArchiveConfigured.settings:type_name -> ecp.fsm.v1.ArchiveSettings
-	60, // 72: ecp.fsm.v1.StateRestored.identity:type_name -> ecp.fsm.v1.Identity
-	60, // 73: ecp.fsm.v1.StateRestored.from:type_name -> ecp.fsm.v1.Identity
-	60, // 74: ecp.fsm.v1.StateReverted.identity:type_name -> ecp.fsm.v1.Identity
-	68, // 75: ecp.fsm.v1.MemberChanged.role:type_name -> ecp.fsm.v1.Member.Role
-	38, // 76: ecp.fsm.v1.EndpointsDiscovered.services:type_name -> ecp.fsm.v1.DiscoveredService
-	69, // 77: ecp.fsm.v1.SourceChanged.state:type_name -> ecp.fsm.v1.SourceStatus.State
-	70, // 78: ecp.fsm.v1.SourceChanged.services:type_name -> ecp.fsm.v1.SourceServiceStatus
-	71, // 79: ecp.fsm.v1.BindingPut.grant:type_name -> ecp.fsm.v1.Grant
-	71, // 80: ecp.fsm.v1.TokenPut.grant:type_name -> ecp.fsm.v1.Grant
-	72, // 81: ecp.fsm.v1.RolloutMoved.state:type_name -> ecp.fsm.v1.Rollout.State
-	82, // [82:82] is the sub-list for method output_type
-	82, // [82:82] is the sub-list for method input_type
-	82, // [82:82] is the sub-list for extension type_name
-	82, // [82:82] is the sub-list for extension extendee
-	0,  // [0:82] is the sub-list for field type_name
+	51, // 0: ecp.fsm.v1.Event.origin:type_name -> ecp.fsm.v1.Origin
+	2,  // 1: ecp.fsm.v1.Event.cluster_initialized:type_name -> ecp.fsm.v1.ClusterInitialized
+	3,  // 2: ecp.fsm.v1.Event.tenant_put:type_name -> ecp.fsm.v1.TenantPut
+	4,  // 3: ecp.fsm.v1.Event.tenant_deleted:type_name -> ecp.fsm.v1.TenantDeleted
+	5,  // 4: ecp.fsm.v1.Event.fleet_put:type_name -> ecp.fsm.v1.FleetPut
+	6,  // 5: ecp.fsm.v1.Event.fleet_deleted:type_name -> ecp.fsm.v1.FleetDeleted
+	7,  // 6: ecp.fsm.v1.Event.revision_created:type_name -> ecp.fsm.v1.RevisionCreated
+	8,  // 7: ecp.fsm.v1.Event.endpoints_put:type_name -> ecp.fsm.v1.EndpointsPut
+	9,  // 8: ecp.fsm.v1.Event.endpoints_deleted:type_name -> ecp.fsm.v1.EndpointsDeleted
+	13, // 9: ecp.fsm.v1.Event.proxy_connected:type_name -> ecp.fsm.v1.ProxyConnected
+	14, // 10: ecp.fsm.v1.Event.proxy_disconnected:type_name -> ecp.fsm.v1.ProxyDisconnected
+	15, // 11: ecp.fsm.v1.Event.proxy_rejected:type_name -> ecp.fsm.v1.ProxyRejected
+	16, // 12: ecp.fsm.v1.Event.proxy_recovered:type_name -> ecp.fsm.v1.ProxyRecovered
+	17, // 13: ecp.fsm.v1.Event.proxy_deleted:type_name -> ecp.fsm.v1.ProxyDeleted
+	18, // 14: ecp.fsm.v1.Event.proxies_retired:type_name -> ecp.fsm.v1.ProxiesRetired
+	19, // 15: ecp.fsm.v1.Event.proxy_collapsed:type_name -> ecp.fsm.v1.ProxyCollapsed
+	20, // 16: ecp.fsm.v1.Event.archive_configured:type_name -> ecp.fsm.v1.ArchiveConfigured
+	11, // 17: ecp.fsm.v1.Event.secret_put:type_name -> ecp.fsm.v1.SecretPut
+	12, // 18: ecp.fsm.v1.Event.secret_deleted:type_name -> ecp.fsm.v1.SecretDeleted
+	21, // 19: ecp.fsm.v1.Event.state_restored:type_name -> ecp.fsm.v1.StateRestored
+	22, // 20: ecp.fsm.v1.Event.state_reverted:type_name -> ecp.fsm.v1.StateReverted
+	28, // 21: ecp.fsm.v1.Event.budget_set:type_name -> ecp.fsm.v1.BudgetSet
+	41, // 22: ecp.fsm.v1.Event.binding_put:type_name -> ecp.fsm.v1.BindingPut
+	42, // 23: ecp.fsm.v1.Event.binding_deleted:type_name -> ecp.fsm.v1.BindingDeleted
+	44, // 24: ecp.fsm.v1.Event.token_put:type_name -> ecp.fsm.v1.TokenPut
+	45, // 25: ecp.fsm.v1.Event.token_revoked:type_name -> ecp.fsm.v1.TokenRevoked
+	46, // 26: ecp.fsm.v1.Event.certificate_revoked:type_name -> ecp.fsm.v1.CertificateRevoked
+	47, // 27: ecp.fsm.v1.Event.rollout_moved:type_name -> ecp.fsm.v1.RolloutMoved
+	29, // 28: ecp.fsm.v1.Event.account_put:type_name -> ecp.fsm.v1.AccountPut
+	30, // 29: ecp.fsm.v1.Event.issuer_put:type_name -> ecp.fsm.v1.IssuerPut
+	31, // 30: ecp.fsm.v1.Event.issuer_deleted:type_name -> ecp.fsm.v1.IssuerDeleted
+	32, // 31: ecp.fsm.v1.Event.certificate_put:type_name -> ecp.fsm.v1.CertificatePut
+	33, // 32: ecp.fsm.v1.Event.certificate_deleted:type_name -> ecp.fsm.v1.CertificateDeleted
+	34, // 33: ecp.fsm.v1.Event.certificate_failed:type_name -> ecp.fsm.v1.CertificateFailed
+	35, // 34: ecp.fsm.v1.Event.source_put:type_name -> ecp.fsm.v1.SourcePut
+	36, // 35: ecp.fsm.v1.Event.source_deleted:type_name -> ecp.fsm.v1.SourceDeleted
+	37, // 36: ecp.fsm.v1.Event.source_released:type_name -> ecp.fsm.v1.SourceReleased
+	38, // 37: ecp.fsm.v1.Event.endpoints_discovered:type_name -> ecp.fsm.v1.EndpointsDiscovered
+	40, // 38: ecp.fsm.v1.Event.source_changed:type_name -> ecp.fsm.v1.SourceChanged
+	52, // 39: ecp.fsm.v1.Event.join_token_put:type_name -> ecp.fsm.v1.JoinTokenPut
+	53, // 40: ecp.fsm.v1.Event.join_token_revoked:type_name -> ecp.fsm.v1.JoinTokenRevoked
+	54, // 41: ecp.fsm.v1.Event.agent_joined:type_name -> ecp.fsm.v1.AgentJoined
+	55, // 42: ecp.fsm.v1.Event.agent_removed:type_name -> ecp.fsm.v1.AgentRemoved
+	56, // 43: ecp.fsm.v1.Event.agent_drained:type_name -> ecp.fsm.v1.AgentDrained
+	57, // 44: ecp.fsm.v1.Event.proxy_crashed:type_name -> ecp.fsm.v1.ProxyCrashed
+	58, // 45: ecp.fsm.v1.Event.invitation_redeemed:type_name -> ecp.fsm.v1.InvitationRedeemed
+	59, // 46: ecp.fsm.v1.Event.upgrade_moved:type_name -> ecp.fsm.v1.UpgradeMoved
+	10, // 47: ecp.fsm.v1.Event.secrets_resealed:type_name -> ecp.fsm.v1.SecretsResealed
+	23, // 48: ecp.fsm.v1.Event.read_only_set:type_name -> ecp.fsm.v1.ReadOnlySet
+	25, // 49: ecp.fsm.v1.Event.level_raised:type_name -> ecp.fsm.v1.LevelRaised
+	24, // 50: ecp.fsm.v1.Event.time_rewound:type_name -> ecp.fsm.v1.TimeRewound
+	26, // 51: ecp.fsm.v1.Event.member_added:type_name -> ecp.fsm.v1.MemberChanged
+	26, // 52: ecp.fsm.v1.Event.member_promoted:type_name -> ecp.fsm.v1.MemberChanged
+	26, // 53: ecp.fsm.v1.Event.member_demoted:type_name -> ecp.fsm.v1.MemberChanged
+	26, // 54: ecp.fsm.v1.Event.member_moved:type_name -> ecp.fsm.v1.MemberChanged
+	26, // 55: ecp.fsm.v1.Event.member_removed:type_name -> ecp.fsm.v1.MemberChanged
+	27, // 56: ecp.fsm.v1.Event.leader_elected:type_name -> ecp.fsm.v1.LeaderElected
+	60, // 57: ecp.fsm.v1.Event.convergence_recorded:type_name -> ecp.fsm.v1.Convergence
+	61, // 58: ecp.fsm.v1.Event.resources:type_name -> ecp.fsm.v1.Resource
+	62, // 59: ecp.fsm.v1.ClusterInitialized.identity:type_name -> ecp.fsm.v1.Identity
+	48, // 60: ecp.fsm.v1.TenantPut.labels:type_name -> ecp.fsm.v1.TenantPut.LabelsEntry
+	49, // 61: ecp.fsm.v1.FleetPut.labels:type_name -> ecp.fsm.v1.FleetPut.LabelsEntry
+	63, // 62: ecp.fsm.v1.FleetPut.settings:type_name -> ecp.fsm.v1.FleetSettings
+	64, // 63: ecp.fsm.v1.RevisionCreated.changed:type_name -> ecp.fsm.v1.Change
+	0,  // 64: ecp.fsm.v1.RevisionCreated.approval:type_name -> ecp.fsm.v1.Approval
+	65, // 65: ecp.fsm.v1.SecretPut.info:type_name -> ecp.fsm.v1.SecretInfo
+	66, // 66: ecp.fsm.v1.ProxyConnected.stream:type_name -> ecp.fsm.v1.Stream
+	67, // 67: ecp.fsm.v1.ProxyConnected.locality:type_name -> ecp.fsm.v1.Locality
+	50, // 68: ecp.fsm.v1.ProxyConnected.labels:type_name -> ecp.fsm.v1.ProxyConnected.LabelsEntry
+	66, // 69: ecp.fsm.v1.ProxyDisconnected.stream:type_name -> ecp.fsm.v1.Stream
+	68, // 70: ecp.fsm.v1.ProxyRejected.rejection:type_name -> ecp.fsm.v1.Rejection
+	68, // 71: ecp.fsm.v1.ProxyCollapsed.rejections:type_name -> ecp.fsm.v1.Rejection
+	69, // 72: ecp.fsm.v1.ArchiveConfigured.settings:type_name -> ecp.fsm.v1.ArchiveSettings
+	62, // 73: ecp.fsm.v1.StateRestored.identity:type_name -> ecp.fsm.v1.Identity
+	62, // 74: ecp.fsm.v1.StateRestored.from:type_name -> ecp.fsm.v1.Identity
+	62, // 75: ecp.fsm.v1.StateReverted.identity:type_name -> ecp.fsm.v1.Identity
+	70, // 76: ecp.fsm.v1.MemberChanged.role:type_name -> ecp.fsm.v1.Member.Role
+	39, // 77: ecp.fsm.v1.EndpointsDiscovered.services:type_name -> ecp.fsm.v1.DiscoveredService
+	71, // 78: ecp.fsm.v1.SourceChanged.state:type_name -> ecp.fsm.v1.SourceStatus.State
+	72, // 79: ecp.fsm.v1.SourceChanged.services:type_name -> ecp.fsm.v1.SourceServiceStatus
+	73, // 80: ecp.fsm.v1.BindingPut.grant:type_name -> ecp.fsm.v1.Grant
+	43, // 81: ecp.fsm.v1.BindingPut.previous:type_name -> ecp.fsm.v1.PreviousGrant
+	43, // 82: ecp.fsm.v1.BindingDeleted.previous:type_name -> ecp.fsm.v1.PreviousGrant
+	73, // 83: ecp.fsm.v1.PreviousGrant.grant:type_name -> ecp.fsm.v1.Grant
+	73, // 84: ecp.fsm.v1.TokenPut.grant:type_name -> ecp.fsm.v1.Grant
+	43, // 85: ecp.fsm.v1.TokenPut.previous:type_name -> ecp.fsm.v1.PreviousGrant
+	43, // 86: ecp.fsm.v1.TokenRevoked.previous:type_name -> ecp.fsm.v1.PreviousGrant
+	74, // 87: ecp.fsm.v1.RolloutMoved.state:type_name -> ecp.fsm.v1.Rollout.State
+	0,  // 88: ecp.fsm.v1.RolloutMoved.approval:type_name -> ecp.fsm.v1.Approval
+	89, // [89:89] is the sub-list for method output_type
+	89, // [89:89] is the sub-list for method input_type
+	89, // [89:89] is the sub-list for extension type_name
+	89, // [89:89] is the sub-list for extension extendee
+	0,  // [0:89] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_event_proto_init() }
@@ -4158,13 +4357,14 @@ func file_fsm_fsmpb_event_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_event_proto_rawDesc), len(file_fsm_fsmpb_event_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   49,
+			NumEnums:      1,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_fsm_fsmpb_event_proto_goTypes,
 		DependencyIndexes: file_fsm_fsmpb_event_proto_depIdxs,
+		EnumInfos:         file_fsm_fsmpb_event_proto_enumTypes,
 		MessageInfos:      file_fsm_fsmpb_event_proto_msgTypes,
 	}.Build()
 	File_fsm_fsmpb_event_proto = out.File
