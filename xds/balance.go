@@ -3,6 +3,7 @@ package xds
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -20,6 +21,8 @@ type Load struct {
 	Open bool
 	// Queued is the number of new connections that wait for their handshake.
 	Queued int
+	// Region is empty for a node that has none.
+	Region string
 }
 
 // maxQueued is the longest handshake queue of a node that keeps up. In a longer one, proxies may
@@ -63,15 +66,30 @@ func fairShare(loads []Load) int {
 	return (streams + open - 1) / open
 }
 
-// streamsToMove returns how many streams a node should move away now. It is none while a node is
-// congested or hands its streams over, because reconnecting proxies need the capacity.
+// margin returns how many streams a node may have beyond its fair share.
+func margin(share int) int { return max(minMargin, share/marginShare) }
+
+// moveRate returns how many streams a node may move in each balanceEvery.
+func moveRate(share int) int { return min(max(1, margin(share)/moveShare), maxMoved) }
+
+// reconnecting reports whether a node is congested or hands its streams over. No streams are moved
+// then, because the reconnecting proxies need the capacity.
+func reconnecting(loads []Load) bool {
+	return slices.ContainsFunc(loads, func(l Load) bool {
+		handsOver := !l.Open && l.Streams > minMargin
+		return handsOver || l.congested()
+	})
+}
+
+// streamsToMove returns how many streams a node should move away now, to even out the loads.
 func streamsToMove(loads []Load, self string) int {
+	if reconnecting(loads) {
+		return 0
+	}
+	loads = balancedWith(loads, self)
 	others := false
 	own := 0
 	for _, l := range loads {
-		if l.congested() || !l.Open && l.Streams > minMargin {
-			return 0
-		}
 		if l.Node == self {
 			own = l.Streams
 		} else if l.Open {
@@ -82,15 +100,23 @@ func streamsToMove(loads []Load, self string) int {
 		return 0
 	}
 	share := fairShare(loads)
-	margin := max(minMargin, share/marginShare)
-	return min(max(0, own-share-margin), max(1, margin/moveShare), maxMoved)
+	return min(max(0, own-share-margin(share)), moveRate(share))
 }
 
-// balancer moves streams away while the node has more than its fair share.
+// balancer moves streams away while the node has more than its fair share, and moves proxies to
+// their own regions (region.go).
 type balancer struct {
 	server *Server
-	// movedAt is when proxies were moved. moveShare and stickyFor bound its size.
+	// movedAt is when proxies were moved to even out the loads. moveShare and stickyFor bound its size.
 	movedAt map[proxyKey]time.Time
+	// tries has the proxies that were moved towards their region, and are not known to have arrived.
+	tries map[proxyKey]tries
+	// open has the region of each node that was open in the latest interval.
+	open map[string]string
+}
+
+func newBalancer(s *Server) *balancer {
+	return &balancer{server: s, movedAt: map[proxyKey]time.Time{}, tries: map[proxyKey]tries{}}
 }
 
 func (b *balancer) run(ctx context.Context) {
@@ -102,27 +128,27 @@ func (b *balancer) run(ctx context.Context) {
 				loads[i].Streams = b.server.Streams() // gossip is older
 			}
 		}
-		b.server.metrics.fairShare.Set(float64(fairShare(loads)))
+		now := time.Now()
+		b.resetTries(loads, now)
 		if !b.server.draining.Load() && !b.server.handover.active.Load() {
-			b.move(streamsToMove(loads, self), time.Now())
+			// Both kinds of moves lower this node's load, and they share one rate.
+			moved := b.moveToRegions(loads, now)
+			b.move(streamsToMove(loads, self)-moved, now)
 		}
+		b.server.metrics.fairShare.Set(float64(fairShare(balancedWith(loads, self))))
+		b.server.metrics.remoteProxies.Set(float64(len(b.tries)))
 	}
 }
 
 // move ends about n streams. All streams of a proxy are moved together.
 func (b *balancer) move(n int, now time.Time) {
 	maps.DeleteFunc(b.movedAt, func(_ proxyKey, at time.Time) bool { return now.Sub(at) > stickyFor })
-	if n == 0 {
+	if n <= 0 {
 		return
 	}
 	peers := map[string]struct{}{}
 	defer b.server.conns.closeSoon(peers)
-	proxies := map[proxyKey][]*stream{}
-	for _, st := range b.server.tracked() {
-		key := proxyKey{st.id.Tenant, st.id.Proxy}
-		proxies[key] = append(proxies[key], st)
-	}
-	for key, streams := range proxies {
+	for key, streams := range b.proxies(func(*stream) bool { return true }) {
 		if n <= 0 {
 			return
 		}
@@ -130,13 +156,30 @@ func (b *balancer) move(n int, now time.Time) {
 			continue
 		}
 		b.movedAt[key] = now
-		for _, st := range streams {
-			st.end(errMoved())
-			peers[st.peer] = struct{}{}
-		}
-		b.server.metrics.moved.Add(float64(len(streams)))
+		b.end(streams, errMoved(), peers)
 		n -= len(streams)
 	}
+}
+
+// proxies returns the open streams that match, by proxy.
+func (b *balancer) proxies(match func(*stream) bool) map[proxyKey][]*stream {
+	proxies := map[proxyKey][]*stream{}
+	for _, st := range b.server.tracked() {
+		if match(st) {
+			key := proxyKey{st.id.Tenant, st.id.Proxy}
+			proxies[key] = append(proxies[key], st)
+		}
+	}
+	return proxies
+}
+
+// end ends a proxy's streams and adds their peers to a set. The caller closes those connections.
+func (b *balancer) end(streams []*stream, reason error, peers map[string]struct{}) {
+	for _, st := range streams {
+		st.end(reason)
+		peers[st.peer] = struct{}{}
+	}
+	b.server.metrics.moved.Add(float64(len(streams)))
 }
 
 // rollingOut reports whether a proxy's fleet is in a step of a rollout. A proxy that has just

@@ -120,7 +120,7 @@ func TestProxiesAreMoved(t *testing.T) {
 	bothProtocolsIn(t, realTime, func(t *testing.T, method string) {
 		f := newSocketFixture(t, func(c *Config) { c.SettledAfter = time.Nanosecond })
 		f.replace(cluster(t, "a", 1))
-		b := &balancer{server: f.server, movedAt: map[proxyKey]time.Time{}}
+		b := newBalancer(f.server)
 		conn := f.dial(f.address)
 		first := f.connectOn(conn, method, node("p1", "web", ""))
 		first.subscribe(fsm.TypeCluster)

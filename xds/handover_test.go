@@ -104,7 +104,7 @@ func TestRebalancingSparesARollout(t *testing.T) {
 		f.replace(cluster(t, "a", 2), listener(t, "l", 80))
 		canary, _ := f.trial(clients)
 		canary.accept("cluster a")
-		b := &balancer{server: f.server, movedAt: map[proxyKey]time.Time{}}
+		b := newBalancer(f.server)
 		for _, want := range []int{0, 3} {
 			time.Sleep(2 * time.Minute)
 			b.move(3, time.Now())

@@ -26,6 +26,7 @@ type metrics struct {
 	kinds       []kindMetrics // by the order of the type; all that are not well known share the last one
 
 	probes, probeRequests *prometheus.CounterVec
+	remoteProxies         prometheus.Gauge
 }
 
 // kindMetrics are the metrics of one type.
@@ -49,10 +50,15 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 			Name: "ecp_xds_connections_waiting", Help: "New xDS connections queued because the limit on concurrent handshakes is reached.",
 		}),
 		fairShare: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "ecp_xds_fair_share", Help: "Number of xDS streams that each control plane node would have if streams were evenly balanced.",
+			Name: "ecp_xds_fair_share", Help: "Number of xDS streams that each control plane node would have if streams were evenly balanced. " +
+				"A node with a region counts only the nodes of that region.",
+		}),
+		remoteProxies: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "ecp_xds_remote_proxies", Help: "Proxies that this node has tried to move to their own region, " +
+				"and that have not arrived there. The limit is 100,000; further proxies are not moved.",
 		}),
 		moved: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "ecp_xds_moved_total", Help: "xDS streams moved to other control plane nodes for load balancing.",
+			Name: "ecp_xds_moved_total", Help: "xDS streams moved to other control plane nodes for load balancing, or towards their proxy's region.",
 		}),
 		pushes:     counter("ecp_xds_pushes_total", "xDS responses sent.", "type"),
 		pushBytes:  counter("ecp_xds_push_bytes_total", "Total size of the xDS responses sent, in bytes.", "type"),
@@ -76,7 +82,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	}
 	if reg != nil {
 		reg.MustRegister(m.streams, m.moved, m.fairShare, m.waiting, m.handshaking, m.pushes, m.pushBytes, m.acks, m.rejections, m.pushToAck, m.encoded, m.reports, m.refused)
-		reg.MustRegister(m.probes, m.probeRequests)
+		reg.MustRegister(m.probes, m.probeRequests, m.remoteProxies)
 	}
 	for _, k := range content.WellKnown {
 		m.kinds = append(m.kinds, m.labelled(k.Name()))

@@ -78,6 +78,13 @@ func (s *Server) confirmStreams(ctx context.Context) {
 	}
 }
 
+// confirmed reports whether this node's state is newer than the beginning of the stream.
+func (st *stream) confirmed() bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return st.staleAt == 0
+}
+
 // takeUnconfirmed removes and returns the unconfirmed streams up to a number.
 func (s *Server) takeUnconfirmed(through uint64) (streams []*stream) {
 	s.mu.Lock()

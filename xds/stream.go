@@ -48,6 +48,8 @@ type stream struct {
 	// fresh means that the proxy has just started: it claimed no resources when the stream began, and
 	// it is not a gRPC client.
 	fresh bool
+	// resumed means that the proxy claimed resources when the stream began.
+	resumed bool
 	// logRole is guarded by hub.mu.
 	logRole logRole
 	// probeView is nil unless a probe is running. It is guarded by hub.mu.
