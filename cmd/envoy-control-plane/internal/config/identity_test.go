@@ -14,6 +14,7 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/jwks"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
@@ -133,6 +134,6 @@ func TestKeyReplacedUnderTheSameID(t *testing.T) {
 	}
 	testkit.Until(t, "the rate limit is explained", func() bool {
 		_, err := keys(&jwt.Token{Header: map[string]any{"alg": "EdDSA", "kid": "next"}})
-		return errors.Is(err, errKeyNotFetched)
+		return errors.Is(err, jwks.ErrUnknownKey)
 	})
 }

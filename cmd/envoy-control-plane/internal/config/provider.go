@@ -1,14 +1,10 @@
 package config
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -16,16 +12,13 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/MicahParks/jwkset"
-	"github.com/MicahParks/keyfunc/v3"
 	"github.com/golang-jwt/jwt/v5"
 	"github.com/spf13/pflag"
-	"golang.org/x/time/rate"
 
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/envoyfile"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/jwks"
 )
 
 // provider is an identity provider, whose tokens the API accepts.
@@ -108,11 +101,15 @@ func (p *provider) keys(ctx context.Context, log *slog.Logger) (jwt.Keyfunc, err
 		if err := envoyfile.CheckJSON(raw); err != nil {
 			return nil, fmt.Errorf("--jwks-file: %w", err)
 		}
-		keys, err := keyfunc.NewJWKSetJSON(usableKeys(raw))
-		if err != nil {
+		set, err := jwks.Parse(raw)
+		if errors.Is(err, jwks.ErrNoKeys) {
+			log.Error("--jwks-file is not a key set, so no token of the identity provider is accepted", "error", err)
+			set = &jwks.Set{}
+		} else if err != nil {
 			return nil, fmt.Errorf("--jwks-file: %w", err)
 		}
-		return keys.Keyfunc, nil
+		set.LogDropped(log.With("file", p.file), &jwks.Set{})
+		return set.Key, nil
 	case p.url != "":
 		keys, err := remoteKeys(ctx, log, p.url, http.DefaultTransport)
 		if err != nil {
@@ -126,85 +123,15 @@ func (p *provider) keys(ctx context.Context, log *slog.Logger) (jwt.Keyfunc, err
 // remoteKeys fetches a JWKS, and refreshes it until ctx ends. A failed fetch is only logged.
 func remoteKeys(ctx context.Context, log *slog.Logger, jwksURL string, transport http.RoundTripper) (jwt.Keyfunc, error) {
 	at, err := url.Parse(jwksURL)
-	if err != nil {
+	if err != nil || !at.IsAbs() {
 		return nil, errors.New("not a valid URL") // err would repeat a password in it
 	}
-	keys, err := keyfunc.NewDefaultOverrideCtx(ctx, []string{jwksURL}, keyfunc.Override{
-		Client: &http.Client{Transport: keyReader{transport}}, RefreshInterval: 10 * time.Minute,
-		// A token that names an unknown key makes the node ask, but never wait for its turn.
-		RefreshUnknownKID: rate.NewLimiter(rate.Every(10*time.Second), 1), RateLimitWaitMax: time.Millisecond,
-		RefreshErrorHandlerFunc: func(string) func(context.Context, error) {
-			return func(_ context.Context, err error) {
-				log.Error("cannot fetch the identity provider's keys; cached keys remain valid", "url", at.Redacted(), "error", err)
-			}
-		},
-	})
-	if err != nil {
-		return nil, err
+	if at.Scheme == "http" && !isLoopbackHTTP(at) {
+		log.Warn("the identity provider's keys are fetched over plain HTTP, so anybody on the network path "+
+			"can replace them and sign tokens; use https", "url", at.Redacted())
 	}
-	return func(token *jwt.Token) (any, error) {
-		// Some providers reuse a key ID for a new key. The library refetches only for an unknown ID, so
-		// ask it for one, which also applies its rate limit.
-		if _, err := jwt.Parse(token.Raw, keys.Keyfunc, jwt.WithoutClaimsValidation()); err != nil {
-			_, _ = keys.Storage().KeyRead(ctx, rand.Text())
-		}
-		key, err := keys.Keyfunc(token)
-		if err != nil && strings.Contains(err.Error(), "rate limiter") { // the library has no error value for this
-			return nil, errKeyNotFetched
-		}
-		return key, err
-	}, nil
-}
-
-var errKeyNotFetched = errors.New("its signing key is unknown; if the identity provider has just changed keys, try again in ten seconds")
-
-const (
-	// keysTimeout is how long the identity provider may take for an answer.
-	keysTimeout = 5 * time.Second
-	// maxKeysBytes is the longest answer that is read.
-	maxKeysBytes = 4 << 20
-)
-
-// keyReader reads the provider's keys. A deadline of the request would not help: the library has only one for waiting
-// until it may ask and for the answer, and the tokens of strangers could use it up.
-type keyReader struct{ http.RoundTripper }
-
-// RoundTrip implements http.RoundTripper.
-func (k keyReader) RoundTrip(r *http.Request) (*http.Response, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), keysTimeout)
-	defer cancel()
-	resp, err := k.RoundTripper.RoundTrip(r.WithContext(ctx))
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxKeysBytes))
-	if err != nil {
-		return nil, err
-	}
-	resp.Body = io.NopCloser(bytes.NewReader(usableKeys(raw)))
-	return resp, nil
-}
-
-// usableKeys leaves out the keys of a set that this node cannot use, as RFC 7517, section 5, wants it. The library
-// refuses the whole set instead.
-func usableKeys(set []byte) []byte {
-	var all struct {
-		Keys []json.RawMessage `json:"keys"`
-	}
-	if json.Unmarshal(set, &all) != nil {
-		return set // the library says what is wrong with it
-	}
-	all.Keys = slices.DeleteFunc(all.Keys, func(key json.RawMessage) bool {
-		_, err := jwkset.NewJWKFromRawJSON(key, jwkset.JWKMarshalOptions{Private: true}, jwkset.JWKValidateOptions{})
-		return err != nil
-	})
-	if len(all.Keys) == 0 {
-		return set
-	}
-	out, err := json.Marshal(all)
-	if err != nil {
-		return set
-	}
-	return out
+	remote := jwks.NewRemote(at, transport, log)
+	remote.Refresh(ctx)
+	go remote.Run(ctx)
+	return func(token *jwt.Token) (any, error) { return remote.Key(ctx, token) }, nil
 }
