@@ -30,6 +30,9 @@ type Signed struct {
 // Provider is an OIDC identity provider whose tokens the API accepts.
 type Provider struct {
 	// Keys returns the public key for a token. If it is nil, there is no provider.
+	//
+	// Keys is called for every request, so that a token ends with its key. For a token that has been
+	// verified before, Valid is set and the signature is missing; such a call must be fast.
 	Keys jwt.Keyfunc
 	// Issuer and Audience must match the claims of a token. An empty value is not checked.
 	Issuer, Audience string

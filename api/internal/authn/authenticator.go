@@ -66,11 +66,13 @@ type Authenticator struct {
 	uncheckedEmail sync.Once
 }
 
-// verified is a JWT whose signature and claims have been checked. It is valid until it expires.
+// verified is a JWT whose signature and claims have been checked.
 type verified struct {
 	principal fsm.Principal
 	groups    []string
 	email     Email
+	// key is nil unless the token depends on a key of an identity provider.
+	key *providerKey
 	// ecdsa means that the signature has a second valid form.
 	ecdsa bool
 	// warning says why groups is incomplete.
@@ -79,6 +81,11 @@ type verified struct {
 	// bindings in access, and are recomputed when the state has a different access.
 	claimed []*fsmpb.Grant
 	access  *fsm.Access
+}
+
+// isCurrent reports whether the verification still holds.
+func (v *verified) isCurrent() bool {
+	return time.Now().Before(v.principal.Expires) && (v.key == nil || v.key.isPublished())
 }
 
 // New returns an Authenticator. state must return the node's current state.
@@ -92,18 +99,13 @@ func New(cfg Config, state func() *fsm.State) (*Authenticator, error) {
 	}
 	return &Authenticator{
 		cfg: cfg, state: state, verified: cache,
-		shared: validator(cfg.Issuer, cfg.Audience), provider: validator(cfg.Provider.Issuer, cfg.Provider.Audience),
-		login: validator("", cfg.Login.Audience), // isLogin compares the issuer
+		shared: validator(cfg.Audience), provider: validator(cfg.Provider.Audience), login: validator(cfg.Login.Audience),
 	}, nil
 }
 
-// validator returns a validator for a token's validity period and, unless they are empty, its
-// issuer and audience.
-func validator(issuer, audience string) *jwt.Validator {
+// validator returns a validator for a token's validity period and, unless it is empty, its audience.
+func validator(audience string) *jwt.Validator {
 	options := []jwt.ParserOption{jwt.WithExpirationRequired(), jwt.WithLeeway(ClockSkew)}
-	if issuer != "" {
-		options = append(options, jwt.WithIssuer(issuer))
-	}
 	if audience != "" {
 		options = append(options, jwt.WithAudience(audience))
 	}
@@ -122,10 +124,11 @@ func (a *Authenticator) Authenticate(r *http.Request) (fsm.Principal, error) {
 	}
 	sum := sha256.Sum256([]byte(token))
 	cached, ok := a.verified.Get(sum)
-	if ok && cached.access == access && time.Now().Before(cached.principal.Expires) {
+	isCurrent := ok && cached.isCurrent()
+	if isCurrent && cached.access == access {
 		return cached.principal, nil
 	}
-	if !ok || !time.Now().Before(cached.principal.Expires) {
+	if !isCurrent {
 		var err error
 		if cached, err = a.verify(token); err != nil {
 			return fsm.Principal{}, fmt.Errorf("the token is invalid: %w", err)
@@ -167,10 +170,6 @@ func bearerToken(r *http.Request) string {
 	return strings.TrimSpace(token)
 }
 
-// SameIssuer compares issuer URLs. It ignores a trailing slash, which some providers add: both forms
-// have the same discovery document.
-func SameIssuer(a, b string) bool { return strings.TrimSuffix(a, "/") == strings.TrimSuffix(b, "/") }
-
 // isLogin reports whether a token claims to come from single sign-on. Providers also list a client
 // in the audience of tokens that they issue to other clients; azp then names the recipient.
 func (a *Authenticator) isLogin(claims jwt.MapClaims) bool {
@@ -188,22 +187,30 @@ func fingerprint(sum [sha256.Size]byte) string {
 // verify checks the signature and the claims of a token.
 func (a *Authenticator) verify(token string) (*verified, error) {
 	claims := jwt.MapClaims{}
-	parsed, err := jwt.NewParser(jwt.WithoutClaimsValidation()).ParseWithClaims(token, claims,
-		func(token *jwt.Token) (any, error) { return a.key(token, a.isLogin(claims)) })
+	parsed, key, err := a.parse(token, claims)
 	if err != nil {
 		return nil, err
 	}
 	valid, read, names := a.shared, parseClaims, ClaimNames{}
+	issuer := a.cfg.Issuer
 	if _, secret := parsed.Method.(*jwt.SigningMethodHMAC); !secret {
 		valid, read, names = a.provider, a.cfg.Provider.Claims.parseClaims, a.cfg.Provider.Claims
+		issuer = a.cfg.Provider.Issuer
 		if a.isLogin(claims) {
 			valid, read, names = a.login, a.cfg.Login.Claims.parseLoginClaims, a.cfg.Login.Claims.trusted(claims)
+			issuer = "" // isLogin has compared it
 		}
 	} else if parsed.Header["typ"] == sessionType {
 		if err := a.checkSession(claims); err != nil {
 			return nil, err
 		}
+		if key, err = a.sessionKey(claims); err != nil {
+			return nil, err
+		}
 		names.Name = "name"
+	}
+	if err := checkIssuer(claims, issuer); err != nil {
+		return nil, err
 	}
 	err = valid.Validate(claims)
 	// This is the token that init prints, and its bearer may know of no other way to get one.
@@ -214,7 +221,7 @@ func (a *Authenticator) verify(token string) (*verified, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	v := &verified{warning: names.groupsWarning(claims)}
+	v := &verified{key: key, warning: names.groupsWarning(claims)}
 	_, v.ecdsa = parsed.Method.(*jwt.SigningMethodECDSA)
 	if v.principal, err = principalOf(claims); err != nil {
 		return nil, err
@@ -230,45 +237,4 @@ func (a *Authenticator) verify(token string) (*verified, error) {
 	v.groups, v.email = groups, emailOf(claims)
 	a.warnOfUncheckedEmail(names, claims)
 	return v, err
-}
-
-// key returns the key that verifies a token. HS256 is only accepted with the configured secrets,
-// and other algorithms only with the provider's public keys. This prevents algorithm confusion,
-// where a token is signed with HS256 and a public key as the secret.
-func (a *Authenticator) key(token *jwt.Token, isLogin bool) (any, error) {
-	if _, critical := token.Header["crit"]; critical {
-		return nil, errors.New("the JWT header parameter \"crit\" is not supported")
-	}
-	if token.Method == jwt.SigningMethodHS256 && len(a.cfg.Secrets) > 0 {
-		set := jwt.VerificationKeySet{}
-		for _, secret := range a.cfg.Secrets {
-			set.Keys = append(set.Keys, secret)
-		}
-		return set, nil
-	}
-	_, symmetric := token.Method.(*jwt.SigningMethodHMAC)
-	keys := a.cfg.Provider.Keys
-	if l := a.cfg.Login; isLogin {
-		keys = a.loginKey
-	} else if keys == nil && l.Keys != nil && !symmetric {
-		return nil, fmt.Errorf("the issuer must be %s, and the audience and any azp claim %s", l.Issuer, l.Audience)
-	}
-	if symmetric || keys == nil || token.Method == jwt.SigningMethodNone {
-		return nil, fmt.Errorf("no key is configured for the algorithm %s", token.Method.Alg())
-	}
-	key, err := keys(token)
-	if _, secret := key.([]byte); secret {
-		return nil, errors.New("the identity provider's key is not a public key")
-	}
-	return key, err
-}
-
-// loginKey falls back to the keys of cfg.Provider if that is the same provider. They may come from a
-// file, and so be available during an outage.
-func (a *Authenticator) loginKey(token *jwt.Token) (any, error) {
-	key, err := a.cfg.Login.Keys(token)
-	if p := a.cfg.Provider; err != nil && p.Keys != nil && SameIssuer(p.Issuer, a.cfg.Login.Issuer) {
-		return p.Keys(token)
-	}
-	return key, err
 }

@@ -21,7 +21,8 @@ import (
 // It is an HS256 token in the format of api.Claims, so every node that has the JWT secret grants it
 // the same roles, even one that predates session tokens. The node writes every claim itself, and
 // copies none by a name that the provider chooses. No route exchanges a session token for another:
-// each one takes a fresh response from the provider's token endpoint.
+// each one takes a fresh response from the provider's token endpoint. Like the ID token that it
+// replaces, it ends when the provider withdraws the key that signed that ID token.
 const (
 	// sessionType is the typ header of a session token.
 	sessionType = "ecp-session+jwt"
@@ -144,6 +145,9 @@ func (a *Authenticator) signSession(v *verified, expires time.Time) (string, err
 		"iss": a.cfg.Issuer, "aud": a.cfg.Audience, "sub": v.principal.ID, "exp": expires.Unix(),
 		"name": v.principal.Name, "email": v.email.Address, "groups": v.groups,
 		"idp": a.cfg.Login.Issuer, "azp": a.cfg.Login.Audience,
+	}
+	if v.key != nil && v.key.fingerprint != "" {
+		claims[keyClaim] = v.key.claim()
 	}
 	if v.email.Verified {
 		claims["email_verified"] = true

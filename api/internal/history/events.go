@@ -151,24 +151,18 @@ func (s *Service) subscribe(c *rest.Call, tenant string) (*stream.Stream, error)
 		return nil, err
 	}
 	c.Index = state.Index()
-	return s.streams.Open(c.Ctx, state, reader, req, &subscriber{s: s, c: c, access: state.Access()})
+	return s.streams.Open(c.Ctx, state, reader, req, &subscriber{s: s, c: c})
 }
 
 // subscriber implements [stream.Subscriber] for a request.
 type subscriber struct {
 	s *Service
 	c *rest.Call
-	// access is the snapshot of tokens and bindings that the caller was last checked against.
-	access *fsm.Access
 }
 
-// Reauthorize fails if the caller's token was revoked or no longer has the required role.
+// Reauthorize fails if the caller's token is no longer valid, or no longer has the required role. The
+// state does not tell, because an identity provider may have withdrawn the token's key.
 func (sub *subscriber) Reauthorize() error {
-	current := sub.s.node.State().Access()
-	if current == sub.access {
-		return nil
-	}
-	sub.access = current
 	who, err := sub.s.deps.Authenticate(sub.c.Request)
 	if err != nil {
 		return problem.New(wire.CodeUnauthenticated, "%v", err)

@@ -29,7 +29,7 @@ type Deps struct {
 	// EventStreams, EventPing and EventWrite are the settings in api.Config.
 	EventStreams          int
 	EventPing, EventWrite time.Duration
-	// Authenticate checks a stream's token again after permissions have changed.
+	// Authenticate checks a stream's token again.
 	Authenticate func(*http.Request) (fsm.Principal, error)
 	// Anonymous is set if authentication is disabled.
 	Anonymous bool

@@ -44,7 +44,7 @@ func (p *Provider) Start(ctx context.Context, redirectURI string) (*wire.LoginSt
 	// OpenID Connect requires prompt=consent for a refresh token. Entra ID does not, and would
 	// turn away every user who is not allowed to consent.
 	switch {
-	case authn.SameIssuer(p.cfg.Issuer, "https://accounts.google.com"): // has no offline_access scope
+	case authn.SameIssuer(p.cfg.Issuer, authn.GoogleIssuer): // has no offline_access scope
 		options = append(options, oauth2.AccessTypeOffline, oauth2.ApprovalForce)
 	case slices.Contains(cfg.Scopes, scopeOfflineAccess) && m.GraphHost == "":
 		options = append(options, oauth2.ApprovalForce)

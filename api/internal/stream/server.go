@@ -36,7 +36,7 @@ type Archive interface {
 // Subscriber represents the API request behind a stream.
 type Subscriber interface {
 	// Reauthorize returns an error if the client may no longer read the stream. It is called before
-	// each batch of live events, so it must be cheap.
+	// each batch of events, so it must be cheap.
 	Reauthorize() error
 	// ArchiveError converts an error of the archive into the error that the client should see.
 	ArchiveError(ctx context.Context, err error) error

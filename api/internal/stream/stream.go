@@ -253,6 +253,9 @@ const (
 // catchUp sends the events that are only in the archive.
 func (st *Stream) catchUp(ctx context.Context, out sink) error {
 	for st.backlog != nil {
+		if err := st.subscriber.Reauthorize(); err != nil {
+			return err
+		}
 		sent := 0
 		for _, ev := range st.backlog {
 			st.reader.Seek(numberOf(ev))
