@@ -60,6 +60,9 @@ func (ps *problems) shown(v value) string {
 		return v.kindName()
 	}
 	raw := v.raw()
+	if isPrivateKey(string(raw)) {
+		return "a private key"
+	}
 	return cut(string(raw[:min(len(raw), maxShownBytes+1)]))
 }
 

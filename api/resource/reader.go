@@ -106,7 +106,11 @@ func (r *reader) message(m protoreflect.Message, v value, depth int) bool {
 		r.fail(wire.CodeInvalidResource, "expected an object, got %s", v.kindName())
 		return false
 	case !r.short(m, v):
-		r.fail(wire.CodeInvalidResource, "expected %s, got %s", form, r.ps.shown(v))
+		if m.Descriptor().Name() == "BytesValue" {
+			r.failBytes(v)
+		} else {
+			r.fail(wire.CodeInvalidResource, "expected %s, got %s", form, r.ps.shown(v))
+		}
 		return false
 	}
 	return true
@@ -307,12 +311,19 @@ func (r *reader) single(empty func() protoreflect.Value, f protoreflect.FieldDes
 	switch {
 	case !r.ps.material && envoyfile.Template(text) != "":
 		r.fail(wire.CodeInvalidResource, "%s", envoyfile.Template(text))
+	case f.Kind() == protoreflect.BytesKind:
+		r.failBytes(v)
 	case f.Kind() == protoreflect.StringKind && v.kind() != '{' && v.kind() != '[' && v.kind() != 'n':
 		r.fail(wire.CodeInvalidResource, "%s is not a string: put it in quotes", r.ps.shown(v))
 	default:
 		r.fail(wire.CodeInvalidResource, "%s is not a valid value for %s", r.ps.shown(v), kindName(f))
 	}
 	return value, false
+}
+
+// failBytes reports an invalid value of a bytes field. It never quotes the value, which is often a key.
+func (r *reader) failBytes(v value) {
+	r.fail(wire.CodeInvalidResource, "%s is not a valid value for bytes, which must be encoded in base64", v.kindName())
 }
 
 // free reads a value of any form.

@@ -122,3 +122,23 @@ func TestWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestErrorsQuoteNoKeyOrBytes(t *testing.T) {
+	const key = `-----BEGIN EC PRIVATE KEY-----\ns3cret`
+	privateKey := func(source string) string {
+		return cluster(`, "transport_socket": {"name": "tls", "typed_config": {
+			"@type": "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext",
+			"common_tls_context": {"tls_certificates": [{"private_key": ` + source + `}]}}}`)
+	}
+	for name, raw := range map[string]string{
+		"a key as bytes":         privateKey(`{"inline_bytes": "` + key + `"}`),
+		"other bytes":            privateKey(`{"inline_bytes": "s3cret!"}`),
+		"wrapped bytes":          extension(`{"@type": "type.googleapis.com/google.protobuf.BytesValue", "value": "s3cret!"}`),
+		"a key in another field": cluster(`, "connect_timeout": "` + key + `"`),
+	} {
+		_, errs := resource.New().Decode(t.Context(), "u", []byte(raw))
+		if len(errs) == 0 || strings.Contains(fmt.Sprint(errs), "s3cret") {
+			t.Errorf("%s: %v", name, errs)
+		}
+	}
+}
