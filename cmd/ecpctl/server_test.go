@@ -536,6 +536,11 @@ func TestAccess(t *testing.T) {
 		t.Errorf("the columns have changed: %s", rows[0])
 	}
 	asRoot("bindings", "put", "bo", "--subject", "bo@example.com", "--role", "viewer").exits(cli.ExitDone).complains("use --email")
+	asRoot("bindings", "put", "bo", "--subject", "repo:acme/*", "--role", "viewer").exits(cli.ExitDone).complains("never matches")
+	const job = "repo:acme@1/shop@2:ref:refs/heads/main"
+	if said := asRoot("bindings", "put", "bo", "--subject", job, "--role", "viewer", "--all-tenants").exits(cli.ExitDone).stderr; said != "" {
+		t.Errorf("it warns: %s", said)
+	}
 	asRoot("bindings", "put", "bo", "--email", "b\u043e@example.com", "--role", "viewer").exits(cli.ExitDone).complains(`b\u043e@example.com`)
 	asRoot("bindings", "put", "bo", "--email", "*@example.com", "--role", "viewer").exits(cli.ExitFailed).complains("use a group")
 	asRoot("bindings", "put", "bo", "--email", "bo@example.com", "--role", "viewer").exits(cli.ExitDone)

@@ -112,7 +112,11 @@ other users, pass --subject with the value that "ecpctl whoami" shows them.`,
 
 // noteDoubtfulUser points out a valid binding that may not match the intended user.
 func noteDoubtfulUser(env *cli.Env, b wire.BindingPut) {
-	if strings.Contains(b.Subject, "@") {
+	if strings.Contains(b.Subject+b.Group, "*") {
+		env.Note("warning: * is not a wildcard, so this binding never matches another name; create one binding for each subject or group")
+	}
+	// The subjects of CI jobs have colons, and GitHub's can also have an @.
+	if strings.Contains(b.Subject, "@") && !strings.Contains(b.Subject, ":") {
 		env.Note("note: --subject matches only a token's sub claim, which is rarely an email address; to match the address, use --email")
 	}
 	if strings.ContainsFunc(b.Email, func(r rune) bool { return r > unicode.MaxASCII }) {
