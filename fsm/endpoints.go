@@ -29,6 +29,9 @@ func (t *transition) putEndpoints(c *fsmpb.PutEndpoints) (*fsmpb.Result, *Error)
 		return nil, err
 	}
 	part := &fsmpb.EndpointsPart{Place: c.Place, Hash: c.Hash, Index: t.index, At: t.stamp, By: t.by}
+	if t.level >= LevelRevocations {
+		part.Within = c.Within
+	}
 	if err := t.storePortions(c.Tenant, c.Service, with(all, newPortion(part, c.Body))); err != nil {
 		return nil, err
 	}

@@ -129,6 +129,22 @@ func TestFleets(t *testing.T) {
 	}
 }
 
+func TestEndpointsRecordTheirWritersFleets(t *testing.T) {
+	for level, want := range map[uint32]int{fsm.LevelExperiments: 0, fsm.LevelRevocations: 1} {
+		for _, place := range []fsmpb.EndpointsPart_Place{fsmpb.EndpointsPart_PLACE_UNSPECIFIED, fsmpb.EndpointsPart_ADD} {
+			m := founded(t, level)
+			put := putEndpoints("web", "1")
+			put.GetPutEndpoints().Within = []string{"edge"}
+			put.GetPutEndpoints().Place = place
+			m.ok(put)
+			m.snapshotHolds()
+			if row, _ := m.state.Endpoints("default", "web"); len(fsm.WrittenByHand(row).GetWithin()) != want {
+				t.Errorf("at level %d: %v", level, row)
+			}
+		}
+	}
+}
+
 func TestEndpoints(t *testing.T) {
 	m := newMachine(t)
 	if r := m.ok(putEndpoints("web", "1")); !r.Created {

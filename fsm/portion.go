@@ -28,7 +28,8 @@ func portionsOf(e *fsmpb.Endpoints) []portion {
 	}
 	switch len(e.Parts) {
 	case 0:
-		return []portion{newPortion(&fsmpb.EndpointsPart{Hash: e.Hash, Index: e.Index, At: e.At, By: e.By}, e.Body)}
+		part := &fsmpb.EndpointsPart{Hash: e.Hash, Index: e.Index, At: e.At, By: e.By, Within: e.Within}
+		return []portion{newPortion(part, e.Body)}
 	case 1:
 		return []portion{{e.Parts[0], e.Body}}
 	}
@@ -51,7 +52,7 @@ func WrittenByHand(e *fsmpb.Endpoints) *fsmpb.Endpoints {
 	}
 	return &fsmpb.Endpoints{
 		Tenant: e.Tenant, Service: e.Service, Body: own.body, Hash: own.Hash, Version: Version(own.Index, own.Hash),
-		Index: own.Index, At: own.At, By: own.By,
+		Index: own.Index, At: own.At, By: own.By, Within: own.Within,
 	}
 }
 
@@ -104,6 +105,7 @@ func (t *transition) compose(tenant, service string, all []portion) *fsmpb.Endpo
 	served := servedPortions(all)
 	if len(all) == 1 && own.byHand() && own.Place == fsmpb.EndpointsPart_PLACE_UNSPECIFIED {
 		row.Body, row.Hash, row.Version = own.body, own.Hash, Version(t.index, own.Hash)
+		row.Within = own.Within
 		return row
 	}
 	row.Body, row.Aside = joined(served), joined(all[len(served):])

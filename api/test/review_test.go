@@ -163,6 +163,11 @@ func harms(t *testing.T) []harm {
 			{"applyResources", "", `{"endpoints":[` + unresolved + `]}`, reportedOnRequest},
 			{"rollbackEndpoints", "", "{}", reportedOnRequest},
 		}},
+		{"endpoints of another team", wire.CodeSharedService, (*rig).leaveEndpoints, []harmfulWrite{
+			{"patchSite", "", `{"service":"db"}`, reportedOnRequest},
+			{"putSites", "", set(`"service":"db"`), reportedOnRequest},
+			{"changeFleet", "", `{"upsert":[` + eds("own", "db") + `]}`, reportedOnRequest},
+		}},
 		{"misnamed certificate", wire.CodeUnusableCertificate, secretAfter(misnamed), []harmfulWrite{
 			{"putSecret", "", misnamed, alwaysRefused},
 			{"putSecret", force, misnamed, alwaysReported},

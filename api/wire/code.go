@@ -113,6 +113,7 @@ const (
 	CodeSecretReplaced     Code = "secret_replaced"     // a bundle replaces the value of a secret that was stored separately
 	CodeCredentialExposed  Code = "credential_exposed"  // a header value that viewers can read seems to be a credential
 	CodeUnusableEndpoints  Code = "unusable_endpoints"  // Envoy will reject the endpoints
+	CodeSharedService      Code = "shared_service"      // a fleet starts to use a service that another fleet uses, or whose operator wrote it
 	CodeChangeQueued       Code = "change_queued"       // a new revision waits until an overdue rollout has baked
 	CodePauseEnded         Code = "pause_ended"         // a new revision also rolls out the change of a paused rollout
 	CodeStepSkipped        Code = "step_skipped"        // the rollout skips a step, because its selector matches no available proxy
@@ -171,7 +172,7 @@ func (c Code) Status() int {
 		CodeBackendSuspect, CodeBackendFailing, CodeRevertedBefore, CodeRedirectLoop,
 		CodeSiteRemoved, CodeProtectionBypassed, CodeUnusableSecret, CodeSecretReplaced, CodeCredentialExposed,
 		CodeUnusableEndpoints, CodeChangeQueued, CodePauseEnded, CodeOldTranslation, CodeRetranslated, CodePathsChanged,
-		CodeStepSkipped, CodeProxiesUnrecorded, CodeCertificatePending,
+		CodeStepSkipped, CodeProxiesUnrecorded, CodeCertificatePending, CodeSharedService,
 		CodeLastMachine, CodeAddressConflict, CodeHostnameTaken, CodeProxyConnected, CodeWouldLoseQuorum, CodeLevelUnsupported, CodeNotFinalized,
 		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,
 		CodeRegistrationFailed, CodeGeneratedResource, CodeEnrolmentDisabled, CodeLoginDisabled, CodeProfileRunning,

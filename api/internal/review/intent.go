@@ -35,7 +35,7 @@ type Intent struct {
 	Quick bool
 	// KnownFindings means that the caller sent [wire.HeaderFindings], and AllFindings [wire.HeaderReview].
 	KnownFindings, AllFindings bool
-	// HasFleet reports whether a fleet is one of the caller's.
+	// HasFleet reports whether a fleet is one of the caller's. "" stands for the whole tenant.
 	HasFleet func(name string) bool
 }
 

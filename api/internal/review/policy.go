@@ -50,6 +50,7 @@ var checks = [...]check{
 	{find: (*Review).missingKeys, policy: onRequest},
 	{find: (*Review).replacedSecrets, policy: onRequest},
 	{find: (*Review).unusableEndpoints, policy: onRequest},
+	{find: (*Review).sharedServices, policy: onRequest},
 }
 
 // onRequest is the policy for every new finding. Released clients fail on notices that they do not know.
