@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"iter"
 	"slices"
 
@@ -30,6 +31,7 @@ type Access struct {
 	revocations *table[*fsmpb.Revocation] // fingerprint
 	// revokedTokens are signed ones.
 	revokedTokens *table[*fsmpb.Revocation] // credential
+	ended         *table[*fsmpb.EndedGrant] // tenant, id
 
 	bindingsOf *table[*fsmpb.Binding] // tenant, fleet, name
 	tokensOf   *table[*fsmpb.Token]   // the same
@@ -44,8 +46,8 @@ type Access struct {
 func newAccess() *Access {
 	return &Access{
 		bindings: newTable[*fsmpb.Binding](), tokens: newTable[*fsmpb.Token](), revocations: newTable[*fsmpb.Revocation](),
-		revokedTokens: newTable[*fsmpb.Revocation](),
-		bindingsOf:    newTable[*fsmpb.Binding](), tokensOf: newTable[*fsmpb.Token](),
+		revokedTokens: newTable[*fsmpb.Revocation](), ended: newTable[*fsmpb.EndedGrant](),
+		bindingsOf: newTable[*fsmpb.Binding](), tokensOf: newTable[*fsmpb.Token](),
 		joinTokens: newTable[*fsmpb.JoinToken](), joinTokensByHash: newTable[*fsmpb.JoinToken](),
 		agents: newTable[*fsmpb.Agent](), agentsByKey: newTable[*fsmpb.Agent](), agentsByFleet: newTable[*fsmpb.Agent](),
 	}
@@ -120,6 +122,11 @@ func (a *Access) TokenRevoked(credentials ...string) bool {
 		_, revoked := a.revokedTokens.Get(key(c))
 		return revoked
 	})
+}
+
+// RevokedToken returns the revocation of a signed token by its credential.
+func (a *Access) RevokedToken(credential string) (*fsmpb.Revocation, bool) {
+	return a.revokedTokens.Get(key(credential))
 }
 
 // RevokedTokens yields the revoked signed tokens whose credentials lie after the given one, in order.
@@ -266,9 +273,13 @@ func (t *transition) putBinding(c *fsmpb.PutBinding) (*fsmpb.Result, *Error) {
 			return nil, err
 		}
 	}
-	t.storeBinding(c.Name, &fsmpb.Binding{
+	row := &fsmpb.Binding{
 		Name: c.Name, Subject: c.Subject, Group: c.Group, Email: email, Grant: c.Grant, Index: t.index, At: t.stamp, By: t.by,
-	})
+	}
+	if exists && !keepsAccess(old, row) {
+		t.endGrant(old.Grant.Tenant, bindingID(c.Name))
+	}
+	t.storeBinding(c.Name, row)
 	t.emit(&fsmpb.Event{Data: &fsmpb.Event_BindingPut{BindingPut: &fsmpb.BindingPut{
 		Name: c.Name, Subject: c.Subject, Group: c.Group, Email: email, Grant: c.Grant,
 		Previous: t.previousBinding(c.Name),
@@ -282,9 +293,11 @@ func sameGrant(a, b *fsmpb.Grant) bool {
 
 // deleteBinding, like all that takes rights away, works while the archive is behind.
 func (t *transition) deleteBinding(c *fsmpb.DeleteBinding) (*fsmpb.Result, *Error) {
-	if _, ok := t.access.Binding(c.GetName()); !ok {
+	old, ok := t.access.Binding(c.GetName())
+	if !ok {
 		return nil, Refusal(CodeBindingNotFound, "there is no binding %q", c.GetName())
 	}
+	t.endGrant(old.Grant.Tenant, bindingID(c.Name))
 	t.storeBinding(c.Name, nil)
 	t.emit(&fsmpb.Event{Data: &fsmpb.Event_BindingDeleted{BindingDeleted: &fsmpb.BindingDeleted{
 		Name: c.Name, Previous: t.previousBinding(c.Name),
@@ -317,6 +330,9 @@ func (t *transition) putToken(c *fsmpb.PutToken) (*fsmpb.Result, *Error) {
 			return nil, err
 		}
 	}
+	if exists {
+		t.endGrant(old.Grant.Tenant, tokenID(c.Name))
+	}
 	t.storeToken(c.Name, &fsmpb.Token{
 		Name: c.Name, Hash: c.Hash, Grant: c.Grant, ExpiresAt: c.ExpiresAt, Index: t.index, At: t.stamp, By: t.by,
 	})
@@ -327,9 +343,14 @@ func (t *transition) putToken(c *fsmpb.PutToken) (*fsmpb.Result, *Error) {
 }
 
 func (t *transition) revokeToken(c *fsmpb.RevokeToken) (*fsmpb.Result, *Error) {
-	if _, ok := t.access.Token(c.GetName()); !ok {
+	old, ok := t.access.Token(c.GetName())
+	if !ok {
 		return nil, Refusal(CodeTokenNotFound, "there is no token %q", c.GetName())
 	}
+	if t.level >= LevelRevocations && len(c.Hash) > 0 && !bytes.Equal(c.Hash, old.Hash) {
+		return nil, Refusal(CodeTokenNotFound, "there is no token %q with this value", c.Name)
+	}
+	t.endGrant(old.Grant.Tenant, tokenID(c.Name))
 	t.storeToken(c.Name, nil)
 	t.emit(&fsmpb.Event{Data: &fsmpb.Event_TokenRevoked{TokenRevoked: &fsmpb.TokenRevoked{
 		Name: c.Name, Previous: t.previousToken(c.Name),
@@ -397,16 +418,19 @@ func (t *transition) dropGrants(tenant, fleet string) {
 }
 
 // restoreGrants takes the bindings and tokens of a tenant that a restore has brought back from the
-// backup. All other rights stay as they are: a restore must not undo a revocation.
+// backup, except those that have ended since. All other permissions stay as they are, because a restore
+// must not undo a revocation.
 func (t *transition) restoreGrants(tenant string, from *Access) {
 	t.dropGrants(tenant, "")
 	for b := range values(from.bindingsOf, scope(tenant, ""), "") {
-		if _, taken := t.access.Binding(b.Name); !taken {
+		_, taken := t.access.Binding(b.Name)
+		if !taken && t.access.BindingSince(from, b) == GrantUnchanged {
 			t.storeBinding(b.Name, b)
 		}
 	}
 	for k := range values(from.tokensOf, scope(tenant, ""), "") {
-		if _, taken := t.access.Token(k.Name); !taken {
+		_, taken := t.access.Token(k.Name)
+		if !taken && t.access.TokenSince(from, k) == GrantUnchanged {
 			t.storeToken(k.Name, k)
 		}
 	}

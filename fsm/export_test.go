@@ -22,3 +22,9 @@ func PhaseTransitions(yield func(from, to string) bool) {
 		}
 	}
 }
+
+// The limits on remembered revocations.
+const (
+	MaxEndedGrantsPerTenant = maxEndedGrantsPerTenant
+	MaxEndedGrants          = maxEndedGrants
+)

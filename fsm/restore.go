@@ -248,6 +248,8 @@ func (b *builder) takeAccess(record *fsmpb.Record) error {
 	case *fsmpb.Record_Revocation:
 		revoked := s.access.of(r.Revocation.Token)
 		*revoked = (*revoked).Insert(key(r.Revocation.Fingerprint), r.Revocation)
+	case *fsmpb.Record_EndedGrant:
+		s.access.ended = s.access.ended.Insert(key(r.EndedGrant.Tenant, r.EndedGrant.Id), r.EndedGrant)
 	case *fsmpb.Record_JoinToken:
 		s.access.insertJoinToken(r.JoinToken)
 	case *fsmpb.Record_Agent:

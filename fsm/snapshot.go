@@ -102,6 +102,9 @@ func (s *State) writeConfiguration(w *recordWriter) {
 	for _, r := range s.access.allRevocations() {
 		w.put(&fsmpb.Record{Record: &fsmpb.Record_Revocation{Revocation: r}})
 	}
+	for row := range values(s.access.ended, nil, "") {
+		w.put(&fsmpb.Record{Record: &fsmpb.Record_EndedGrant{EndedGrant: row}})
+	}
 	for a := range values(s.accounts, nil, "") {
 		w.put(&fsmpb.Record{Record: &fsmpb.Record_Account{Account: a}})
 	}

@@ -56,7 +56,7 @@ var limitSections = []struct {
 	}},
 	{"Storage quotas", []string{
 		"fsm.DefaultBudget", "fsm.tenantPart", "fsm.historyPart", "fsm.proxiesPart", "fsm.answersPart",
-		"fsm.maxAccessRows", "fsm.maxTenantsRows",
+		"fsm.maxAccessRows", "fsm.maxTenantsRows", "fsm.maxEndedGrants", "fsm.maxEndedGrantsPerTenant",
 	}},
 	{"Retention", []string{
 		"fsm.defaultRevisionHistory", "fsm.maxRollouts", "fsm.maxUnstableRollouts", "fsm.maxSpan",

@@ -56,6 +56,7 @@ type Record struct {
 	//	*Record_Agent
 	//	*Record_Invitation
 	//	*Record_Upgrade
+	//	*Record_EndedGrant
 	Record        isRecord_Record `protobuf_oneof:"record"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -350,6 +351,15 @@ func (x *Record) GetUpgrade() *Upgrade {
 	return nil
 }
 
+func (x *Record) GetEndedGrant() *EndedGrant {
+	if x != nil {
+		if x, ok := x.Record.(*Record_EndedGrant); ok {
+			return x.EndedGrant
+		}
+	}
+	return nil
+}
+
 type isRecord_Record interface {
 	isRecord_Record()
 }
@@ -468,6 +478,10 @@ type Record_Upgrade struct {
 	Upgrade *Upgrade `protobuf:"bytes,28,opt,name=upgrade,proto3,oneof"`
 }
 
+type Record_EndedGrant struct {
+	EndedGrant *EndedGrant `protobuf:"bytes,29,opt,name=ended_grant,json=endedGrant,proto3,oneof"`
+}
+
 func (*Record_Header) isRecord_Record() {}
 
 func (*Record_Tenant) isRecord_Record() {}
@@ -523,6 +537,8 @@ func (*Record_Agent) isRecord_Record() {}
 func (*Record_Invitation) isRecord_Record() {}
 
 func (*Record_Upgrade) isRecord_Record() {}
+
+func (*Record_EndedGrant) isRecord_Record() {}
 
 // Unfinished has the first parts of a command.
 type Unfinished struct {
@@ -933,7 +949,7 @@ var File_fsm_fsmpb_snapshot_proto protoreflect.FileDescriptor
 const file_fsm_fsmpb_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"\x18fsm/fsmpb/snapshot.proto\x12\n" +
-	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x17fsm/fsmpb/command.proto\x1a\x15fsm/fsmpb/event.proto\x1a\x14fsm/fsmpb/past.proto\x1a\x15fsm/fsmpb/state.proto\x1a\x17fsm/fsmpb/upgrade.proto\"\x8d\v\n" +
+	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x17fsm/fsmpb/command.proto\x1a\x15fsm/fsmpb/event.proto\x1a\x14fsm/fsmpb/past.proto\x1a\x15fsm/fsmpb/state.proto\x1a\x17fsm/fsmpb/upgrade.proto\"\xc8\v\n" +
 	"\x06Record\x12,\n" +
 	"\x06header\x18\x01 \x01(\v2\x12.ecp.fsm.v1.HeaderH\x00R\x06header\x12,\n" +
 	"\x06tenant\x18\x02 \x01(\v2\x12.ecp.fsm.v1.TenantH\x00R\x06tenant\x126\n" +
@@ -973,7 +989,9 @@ const file_fsm_fsmpb_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"invitation\x18\x1b \x01(\v2\x16.ecp.fsm.v1.InvitationH\x00R\n" +
 	"invitation\x12/\n" +
-	"\aupgrade\x18\x1c \x01(\v2\x13.ecp.fsm.v1.UpgradeH\x00R\aupgradeB\b\n" +
+	"\aupgrade\x18\x1c \x01(\v2\x13.ecp.fsm.v1.UpgradeH\x00R\aupgrade\x129\n" +
+	"\vended_grant\x18\x1d \x01(\v2\x16.ecp.fsm.v1.EndedGrantH\x00R\n" +
+	"endedGrantB\b\n" +
 	"\x06record\"@\n" +
 	"\n" +
 	"Unfinished\x12\x0e\n" +
@@ -1055,11 +1073,12 @@ var file_fsm_fsmpb_snapshot_proto_goTypes = []any{
 	(*Agent)(nil),              // 26: ecp.fsm.v1.Agent
 	(*Invitation)(nil),         // 27: ecp.fsm.v1.Invitation
 	(*Upgrade)(nil),            // 28: ecp.fsm.v1.Upgrade
-	(*Identity)(nil),           // 29: ecp.fsm.v1.Identity
-	(*ArchiveSettings)(nil),    // 30: ecp.fsm.v1.ArchiveSettings
-	(*ReadOnly)(nil),           // 31: ecp.fsm.v1.ReadOnly
-	(*Membership)(nil),         // 32: ecp.fsm.v1.Membership
-	(*Revision)(nil),           // 33: ecp.fsm.v1.Revision
+	(*EndedGrant)(nil),         // 29: ecp.fsm.v1.EndedGrant
+	(*Identity)(nil),           // 30: ecp.fsm.v1.Identity
+	(*ArchiveSettings)(nil),    // 31: ecp.fsm.v1.ArchiveSettings
+	(*ReadOnly)(nil),           // 32: ecp.fsm.v1.ReadOnly
+	(*Membership)(nil),         // 33: ecp.fsm.v1.Membership
+	(*Revision)(nil),           // 34: ecp.fsm.v1.Revision
 }
 var file_fsm_fsmpb_snapshot_proto_depIdxs = []int32{
 	2,  // 0: ecp.fsm.v1.Record.header:type_name -> ecp.fsm.v1.Header
@@ -1090,16 +1109,17 @@ var file_fsm_fsmpb_snapshot_proto_depIdxs = []int32{
 	26, // 25: ecp.fsm.v1.Record.agent:type_name -> ecp.fsm.v1.Agent
 	27, // 26: ecp.fsm.v1.Record.invitation:type_name -> ecp.fsm.v1.Invitation
 	28, // 27: ecp.fsm.v1.Record.upgrade:type_name -> ecp.fsm.v1.Upgrade
-	29, // 28: ecp.fsm.v1.Header.identity:type_name -> ecp.fsm.v1.Identity
-	30, // 29: ecp.fsm.v1.Header.archive:type_name -> ecp.fsm.v1.ArchiveSettings
-	31, // 30: ecp.fsm.v1.Header.read_only:type_name -> ecp.fsm.v1.ReadOnly
-	32, // 31: ecp.fsm.v1.Header.membership:type_name -> ecp.fsm.v1.Membership
-	33, // 32: ecp.fsm.v1.RevisionRecord.revision:type_name -> ecp.fsm.v1.Revision
-	33, // [33:33] is the sub-list for method output_type
-	33, // [33:33] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	29, // 28: ecp.fsm.v1.Record.ended_grant:type_name -> ecp.fsm.v1.EndedGrant
+	30, // 29: ecp.fsm.v1.Header.identity:type_name -> ecp.fsm.v1.Identity
+	31, // 30: ecp.fsm.v1.Header.archive:type_name -> ecp.fsm.v1.ArchiveSettings
+	32, // 31: ecp.fsm.v1.Header.read_only:type_name -> ecp.fsm.v1.ReadOnly
+	33, // 32: ecp.fsm.v1.Header.membership:type_name -> ecp.fsm.v1.Membership
+	34, // 33: ecp.fsm.v1.RevisionRecord.revision:type_name -> ecp.fsm.v1.Revision
+	34, // [34:34] is the sub-list for method output_type
+	34, // [34:34] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_snapshot_proto_init() }
@@ -1142,6 +1162,7 @@ func file_fsm_fsmpb_snapshot_proto_init() {
 		(*Record_Agent)(nil),
 		(*Record_Invitation)(nil),
 		(*Record_Upgrade)(nil),
+		(*Record_EndedGrant)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
