@@ -2,10 +2,12 @@ package client
 
 import (
 	"context"
+	"encoding/hex"
 	"iter"
 	"net/http"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/apitoken"
 )
 
 // Whoami returns the caller's identity and permissions.
@@ -43,9 +45,15 @@ func (c *Client) PutToken(ctx context.Context, name string, in wire.TokenPut) (*
 	return send[wire.TokenMade](ctx, c, http.MethodPut, pathOf("tokens", name), nil, in)
 }
 
-// RevokeToken revokes a token issued by the cluster.
+// RevokeToken revokes a token issued by the cluster, by its name, credential ID or value. Of a value, it
+// sends only the name and a hash, and a newer token with that name stays valid.
 func (c *Client) RevokeToken(ctx context.Context, name string) (*wire.Deleted, error) {
-	return c.delete(ctx, pathOf("tokens", name), "")
+	reference := apitoken.ParseReference(name)
+	if reference.Form != apitoken.Issued {
+		return c.delete(ctx, pathOf("tokens", name), "")
+	}
+	query := queryOf("hash", hex.EncodeToString(reference.Hash))
+	return send[wire.Deleted](ctx, c, http.MethodDelete, pathOf("tokens", reference.ID), query, nil)
 }
 
 // RevokeSignedToken revokes a signed token (JWT), identified by its credential in the audit log.

@@ -72,6 +72,8 @@ type AccessWritten struct {
 	Name      string `json:"name"`
 	Index     uint64 `json:"index"`
 	Unchanged bool   `json:"unchanged,omitempty"`
+	// Notice is set if a binding has replaced one for another scope.
+	Notice string `json:"notice,omitempty"`
 }
 
 // Token describes a token that the cluster has made, without its secret.
@@ -102,6 +104,8 @@ type TokenMade struct {
 	Name  string `json:"name"`
 	Token string `json:"token"`
 	Index uint64 `json:"index"`
+	// Notice is set if the token has replaced one for another scope.
+	Notice string `json:"notice,omitempty"`
 }
 
 // SignedToken begins the credential of a signed token, as the audit has it. The first 8 bytes of the SHA-256 of the token

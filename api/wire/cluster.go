@@ -171,7 +171,34 @@ type Restored struct {
 	Paused *[]PausedFleet `json:"paused,omitempty"`
 	// LostCAs lists the local CAs that the backup lacks, as TENANT/ISSUER. It is a pointer like Paused.
 	LostCAs *[]string `json:"lost_cas,omitempty"`
+	// Grants lists the tokens and role bindings of the deleted tenants that the restore brings back. It is
+	// a pointer like Paused.
+	Grants *[]RestoredGrant `json:"grants,omitempty"`
 }
+
+// RestoredGrant is a token or role binding in a backup, whose tenant a restore brings back.
+type RestoredGrant struct {
+	// Kind is "token" or "binding".
+	Kind string `json:"kind"`
+	Name string `json:"name"`
+	// Holder is a binding's subject, group or email address.
+	Holder string `json:"holder,omitempty"`
+	Role   string `json:"role"`
+	Tenant string `json:"tenant"`
+	Fleet  string `json:"fleet,omitempty"`
+	// Omitted is the reason why the grant is not restored, or empty if it is.
+	Omitted string `json:"omitted,omitempty"`
+}
+
+// The reasons in RestoredGrant.Omitted.
+const (
+	// OmittedRevoked means that the grant was revoked, replaced or narrowed after the backup.
+	OmittedRevoked = "revoked"
+	// OmittedDoubtful means that the cluster has forgotten revocations that may include the grant.
+	OmittedDoubtful = "doubtful"
+	// OmittedNameTaken means that a grant for another scope has the name.
+	OmittedNameTaken = "name_taken"
+)
 
 // PausedFleet is a fleet whose proxies get the revision Served, or else Stable, after a restore, until
 // the rollout of Revision is resumed.

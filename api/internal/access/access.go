@@ -1,8 +1,7 @@
 package access
 
 import (
-	"iter"
-	"regexp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -107,7 +106,11 @@ func (s *Service) putBinding(c *rest.Call) (*rest.Response, error) {
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	old, exists := s.node.State().Access().Binding(command.Name)
+	st, err := s.node.ConfirmedState(c.Ctx)
+	if err != nil {
+		return nil, err
+	}
+	old, exists := st.Access().Binding(command.Name)
 	if err := mayGrant(c, command.Grant, exists, old.GetGrant()); err != nil {
 		return nil, err
 	}
@@ -115,11 +118,32 @@ func (s *Service) putBinding(c *rest.Call) (*rest.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	return accessWritten(command.Name, r), nil
+	return accessWritten(command.Name, r, scopeNotice("role binding", command.Name, old.GetGrant(), command.Grant)), nil
 }
 
-func accessWritten(name string, r *fsmpb.Result) *rest.Response {
-	return &rest.Response{Status: rest.WriteStatus(r), Body: wire.AccessWritten{Name: name, Index: r.GetIndex(), Unchanged: r.GetUnchanged()}}
+func accessWritten(name string, r *fsmpb.Result, notice string) *rest.Response {
+	body := wire.AccessWritten{Name: name, Index: r.GetIndex(), Unchanged: r.GetUnchanged(), Notice: notice}
+	return &rest.Response{Status: rest.WriteStatus(r), Body: body}
+}
+
+// scopeNotice returns a notice if a grant replaces one for another scope, because the caller may not know
+// that names are global. The old grant is nil if there was none.
+func scopeNotice(kind, name string, old, next *fsmpb.Grant) string {
+	if old == nil || old.Tenant == next.Tenant && old.Fleet == next.Fleet {
+		return ""
+	}
+	return fmt.Sprintf("this replaced the %s %q of %s, which has ended; names are global, so use another name to have both",
+		kind, name, describeScope(old))
+}
+
+func describeScope(g *fsmpb.Grant) string {
+	switch {
+	case g.Tenant == "":
+		return "the whole cluster"
+	case g.Fleet == "":
+		return fmt.Sprintf("tenant %q", g.Tenant)
+	}
+	return fmt.Sprintf("fleet %q in tenant %q", g.Fleet, g.Tenant)
 }
 
 // decodeGrant converts a role and its scope. A role that is missing is mayGrant's to refuse.
@@ -162,129 +186,4 @@ func (s *Service) deleteBinding(c *rest.Call) (*rest.Response, error) {
 		return nil, err
 	}
 	return s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteBinding{DeleteBinding: &fsmpb.DeleteBinding{Name: c.Param("binding")}}})
-}
-
-func tokenJSON(t *fsmpb.Token) wire.Token {
-	g := grantJSON(t.GetGrant())
-	return wire.Token{
-		Name: t.GetName(), Role: g.Role, Tenant: g.Tenant, Fleet: g.Fleet, Expires: rest.OptionalTime(t.GetExpiresAt()),
-		Index: t.GetIndex(), At: rest.Time(t.GetAt()), By: t.GetBy(),
-	}
-}
-
-func listTokens(c *rest.Call, st *fsm.State) (any, error) {
-	p, err := c.Page("tokens")
-	if err != nil {
-		return nil, err
-	}
-	now := time.Now().UnixNano()
-	return rest.Paginate(p, st.Access().Tokens(p.After), (*fsmpb.Token).GetName, func(t *fsmpb.Token) bool {
-		return manages(c, t.Grant) && (t.ExpiresAt == 0 || t.ExpiresAt > now)
-	}, tokenJSON), nil
-}
-
-// putToken makes a token. It ignores an Idempotency-Key: nobody knows the secret of the first attempt,
-// so each attempt makes a new one, and the last one counts.
-func (s *Service) putToken(c *rest.Call) (*rest.Response, error) {
-	raw, err := c.Body()
-	if err != nil {
-		return nil, err
-	}
-	var in wire.TokenPut
-	d := rest.DecodeBody(raw, &in)
-	command := &fsmpb.PutToken{Name: c.Param("token"), Grant: decodeGrant(d, in.Role, in.Tenant, in.Fleet)}
-	if !rest.TokenNamePattern.MatchString(command.Name) {
-		return nil, problem.New(wire.CodeInvalidName, "a token name must consist of 1 to 63 letters, digits, '-', '.' or '_'")
-	}
-	if t := in.Expires; t != nil && !t.IsZero() {
-		if command.ExpiresAt = t.UnixNano(); !t.After(time.Now()) {
-			d.Fail(wire.CodeInvalid, "expires", "must be in the future")
-		}
-	}
-	if err := d.Err(); err != nil {
-		return nil, err
-	}
-	old, exists := s.node.State().Access().Token(command.Name)
-	if err := mayGrant(c, command.Grant, exists, old.GetGrant()); err != nil {
-		return nil, err
-	}
-	c.Request.Header.Del(wire.HeaderIdempotencyKey)
-	var token string
-	token, command.Hash = authn.NewToken(command.Name)
-	r, err := s.node.Propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutToken{PutToken: command}})
-	if err != nil {
-		return nil, err
-	}
-	return &rest.Response{Status: rest.WriteStatus(r), Body: wire.TokenMade{Name: command.Name, Token: token, Index: r.GetIndex()}}, nil
-}
-
-func (s *Service) revokeToken(c *rest.Call) (*rest.Response, error) {
-	st, err := s.node.ConfirmedState(c.Ctx)
-	if err != nil {
-		return nil, err
-	}
-	if row, ok := st.Access().Token(c.Param("token")); !ok || !manages(c, row.Grant) {
-		return nil, problem.New(wire.CodeTokenNotFound, "there is no token %q", c.Param("token"))
-	}
-	return s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_RevokeToken{RevokeToken: &fsmpb.RevokeToken{Name: c.Param("token")}}})
-}
-
-func listRevocations(c *rest.Call, st *fsm.State) (any, error) {
-	return revocationPage(c, "revoked certificates", st.Access().Revocations)
-}
-
-func listRevokedTokens(c *rest.Call, st *fsm.State) (any, error) {
-	return revocationPage(c, "revoked tokens", st.Access().RevokedTokens)
-}
-
-func revocationPage(c *rest.Call, kind string, after func(string) iter.Seq[*fsmpb.Revocation]) (any, error) {
-	p, err := c.Page(kind)
-	if err != nil {
-		return nil, err
-	}
-	return rest.Paginate(p, after(p.After), (*fsmpb.Revocation).GetFingerprint, nil, func(r *fsmpb.Revocation) wire.Revocation {
-		return wire.Revocation{
-			Fingerprint: r.GetFingerprint(), NotAfter: rest.OptionalTime(r.GetNotAfter()), Message: r.GetMessage(),
-			Index: r.GetIndex(), At: rest.Time(r.GetAt()), By: r.GetBy(),
-		}
-	}), nil
-}
-
-// fingerprints are SHA-256 in lower case.
-var fingerprints = regexp.MustCompile(`^[0-9a-f]{64}$`)
-
-func (s *Service) revokeCertificate(c *rest.Call) (*rest.Response, error) {
-	fingerprint := c.Param("fingerprint")
-	if !fingerprints.MatchString(fingerprint) {
-		return nil, problem.New(wire.CodeInvalidName, "the fingerprint must be the certificate's SHA-256 hash as 64 lowercase hexadecimal digits")
-	}
-	return s.revoke(c, &fsmpb.RevokeCertificate{Fingerprint: fingerprint})
-}
-
-// revokeSigned revokes a signed token, until it has expired for sure.
-func (s *Service) revokeSigned(c *rest.Call) (*rest.Response, error) {
-	return s.revoke(c, &fsmpb.RevokeCertificate{
-		Fingerprint: c.Param("credential"), Token: true, NotAfter: time.Now().Add(authn.MaxTokenLife + 2*authn.ClockSkew).UnixNano(),
-	})
-}
-
-func (s *Service) revoke(c *rest.Call, command *fsmpb.RevokeCertificate) (*rest.Response, error) {
-	raw, err := c.Body()
-	if err != nil {
-		return nil, err
-	}
-	var in wire.RevocationPut
-	d := rest.DecodeBody(raw, &in)
-	command.Message = d.Text("message", in.Message, rest.MaxMessageBytes)
-	if err := d.Err(); err != nil {
-		return nil, err
-	}
-	if t := in.NotAfter; t != nil && !t.IsZero() {
-		command.NotAfter = t.UnixNano()
-	}
-	r, err := s.node.Propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_RevokeCertificate{RevokeCertificate: command}})
-	if err != nil {
-		return nil, err
-	}
-	return accessWritten(command.Fingerprint, r), nil
 }

@@ -42,7 +42,7 @@ func (s *Service) Routes() []rest.Route {
 		},
 		{
 			Method: http.MethodDelete, Pattern: wire.Prefix + "/tokens/{token}", Operation: "revokeToken",
-			Role: rest.Admin, Scope: rest.ScopeAny, Handle: s.revokeToken,
+			Role: rest.Admin, Scope: rest.ScopeAny, Query: []string{"hash"}, Handle: s.revokeToken,
 		},
 		{
 			Method: http.MethodGet, Pattern: wire.Prefix + "/revoked-certificates", Operation: "listRevocations",

@@ -1,49 +1,30 @@
 package authn
 
 import (
-	"crypto/rand"
-	"crypto/sha256"
 	"crypto/subtle"
-	"encoding/base64"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/apitoken"
 )
 
-// API tokens have the form "ecp_<name>_<secret>". The state stores only the hash of the secret. The
-// secret is random, so it needs neither a salt nor a slow hash.
-const (
-	apiPrefix   = "ecp_"
-	secretBytes = 32
-)
-
-// NewToken returns an API token with a new secret, and the hash of that secret.
-func NewToken(name string) (token string, hash []byte) {
-	secret := make([]byte, secretBytes)
-	_, _ = rand.Read(secret) // never fails
-	sum := sha256.Sum256(secret)
-	return apiPrefix + name + "_" + base64.RawURLEncoding.EncodeToString(secret), sum[:]
-}
+const apiPrefix = apitoken.Prefix
 
 // verifyAPIToken returns the principal of an API token.
 func verifyAPIToken(access *fsm.Access, token string, now time.Time) (fsm.Principal, error) {
 	invalid := errors.New("the token is unknown, revoked or expired")
-	rest := strings.TrimPrefix(token, apiPrefix)
-	end := len(rest) - base64.RawURLEncoding.EncodedLen(secretBytes)
-	if end < 2 || rest[end-1] != '_' {
+	value, ok := apitoken.Parse(token)
+	if !ok {
 		return fsm.Principal{}, invalid
 	}
-	name := rest[:end-1]
-	secret, err := base64.RawURLEncoding.DecodeString(rest[end:])
-	row, ok := access.Token(name)
-	sum := sha256.Sum256(secret)
-	if err != nil || !ok || subtle.ConstantTimeCompare(sum[:], row.Hash) != 1 {
+	row, ok := access.Token(value.Name)
+	if !ok || subtle.ConstantTimeCompare(value.Hash(), row.Hash) != 1 || isRevokedAsSigned(access, row, value) {
 		return fsm.Principal{}, invalid
 	}
-	p := fsm.Principal{Kind: fsm.KindUser, ID: tokenSubject(name), Credential: tokenSubject(name), Grants: []*fsmpb.Grant{row.Grant}}
+	subject := tokenSubject(value.Name)
+	p := fsm.Principal{Kind: fsm.KindUser, ID: subject, Credential: subject, Grants: []*fsmpb.Grant{row.Grant}}
 	if row.ExpiresAt != 0 {
 		if p.Expires = time.Unix(0, row.ExpiresAt); !now.Before(p.Expires) {
 			return fsm.Principal{}, invalid
@@ -52,6 +33,14 @@ func verifyAPIToken(access *fsm.Access, token string, now time.Time) (fsm.Princi
 	return p, nil
 }
 
+// isRevokedAsSigned reports whether an API token is among the revoked signed tokens, where older nodes
+// put its value or credential ID, and reported success. The ID also fits the token's successors, so it
+// counts only if the token is older than the revocation.
+func isRevokedAsSigned(access *fsm.Access, row *fsmpb.Token, value apitoken.Value) bool {
+	byID, found := access.RevokedToken(apitoken.Credential(row.Name))
+	return found && byID.At > row.At || access.TokenRevoked(value.Text())
+}
+
 // tokenSubject returns the subject of an API token. Role bindings do not apply to it, so the
 // creator of a token cannot gain permissions by choosing its name.
-func tokenSubject(name string) string { return "token:" + name }
+func tokenSubject(name string) string { return apitoken.Credential(name) }

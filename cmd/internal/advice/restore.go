@@ -20,3 +20,27 @@ func PausedFleet(f wire.PausedFleet) string {
 	return fmt.Sprintf("revision %d of fleet %s was not stable yet, %s until you run: "+
 		"ecpctl --tenant %s rollout resume --fleet %[2]s", f.Revision, f.Fleet, effect, f.Tenant)
 }
+
+// RestoredGrant says whether a restore brings back a token or role binding, and if not, why.
+func RestoredGrant(g wire.RestoredGrant) string {
+	details := g.Role + " of tenant " + g.Tenant
+	if g.Fleet != "" {
+		details = fmt.Sprintf("%s of fleet %s/%s", g.Role, g.Tenant, g.Fleet)
+	}
+	if g.Holder != "" {
+		details = fmt.Sprintf("%q as %s", g.Holder, details)
+	}
+	grant := fmt.Sprintf("%s %q (%s)", g.Kind, g.Name, details)
+	switch g.Omitted {
+	case "":
+		return "the restore brings back the " + grant
+	case wire.OmittedRevoked:
+		return "the restore omits the " + grant + ", which was revoked, replaced or narrowed after the backup"
+	case wire.OmittedDoubtful:
+		return "warning: the restore omits the " + grant + ", because more access was revoked since the backup " +
+			"than the cluster can remember; create it again if it is needed"
+	case wire.OmittedNameTaken:
+		return "warning: the restore omits the " + grant + ", because its name is now used in another scope"
+	}
+	return "warning: the restore omits the " + grant + ": " + g.Omitted
+}

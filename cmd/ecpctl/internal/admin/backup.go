@@ -106,6 +106,9 @@ nodes. Proxies stay connected and receive the differences. All changes made sinc
 reverted, but remain in the archive's history. To bootstrap a new cluster from a backup, start one
 of its nodes with --restore instead.
 
+A deleted tenant comes back with its tokens and role bindings, except those that were revoked,
+replaced or narrowed after the backup. The output lists both kinds.
+
 Nodes that have an encryption key for secrets use it to sign their backups. They reject a backup
 without a valid signature, because it may have been tampered with, unless you use --force.`,
 		Example: `  ecpctl restore monday.snapshot --dry-run
@@ -142,6 +145,9 @@ without a valid signature, because it may have been tampered with, unless you us
 			for _, ca := range *cmp.Or(done.LostCAs, &[]string{}) {
 				t.Line("warning: the restore destroys the local CA %s, which the backup lacks; "+
 					"only a later backup can bring its root back", cli.Clean(ca))
+			}
+			for _, g := range *cmp.Or(done.Grants, &[]wire.RestoredGrant{}) {
+				t.Line("%s", cli.Clean(advice.RestoredGrant(g)))
 			}
 			if o.DryRun {
 				t.Line("it can be restored; nothing was changed")

@@ -103,6 +103,7 @@ other users, pass --subject with the value that "ecpctl whoami" shows them.`,
 		}
 		w, err := c.PutBinding(cmd.Context(), args[0], b)
 		if err == nil {
+			noteReplacement(env, w.Notice)
 			noteDoubtfulUser(env, b)
 		}
 		return env.ShowResult(w, err, func(t *cli.Table) { t.Line("binding %s %s", w.Name, cli.PutOutcome(w.Unchanged)) })

@@ -3,8 +3,6 @@ package auth
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"os"
 	"slices"
@@ -62,8 +60,8 @@ ecpctl signs an HS256 JWT offline. This is how you create the first admin token.
 plane sets JWT_ISSUER or JWT_AUDIENCE, set the same values for ecpctl. To revoke a signed token,
 pass the token itself or its ID from the audit log to the revoke subcommand.
 
-Without the secret, the cluster issues the token. You can revoke it by name, or replace it by
-creating another token with the same name. You must be an admin for the token's scope.
+Without the secret, the cluster issues the token. You can revoke it, or replace it by creating
+another token with the same name, in any tenant. You must be an admin for the token's scope.
 
 The token is valid for the tenant named by --tenant or, with --fleet, for one of its fleets. An
 admin token is valid for all tenants unless --tenant, ECP_TENANT, the context's tenant or --fleet
@@ -147,8 +145,16 @@ func orderToken(ctx context.Context, env *cli.Env, g *grant, tenant string, expi
 	if err != nil {
 		return "", err
 	}
+	noteReplacement(env, made.Notice)
 	env.NoteUnknownFleet(ctx, c, g.fleet)
 	return made.Token, nil
+}
+
+// noteReplacement prints the notice, if any, that a token or binding has replaced one for another scope.
+func noteReplacement(env *cli.Env, notice string) {
+	if notice != "" {
+		env.Note("notice: %s", cli.Clean(notice))
+	}
 }
 
 func signToken(env *cli.Env, g *grant, tenant string, expires time.Time, secret []byte) (string, error) {
@@ -216,42 +222,6 @@ func tokenList(env *cli.Env) *cobra.Command {
 		}),
 	}
 	return env.WithCSV(cmd, "name role tenant fleet expires at by")
-}
-
-func tokenRevoke(env *cli.Env) *cobra.Command {
-	var signed bool
-	var message string
-	cmd := &cobra.Command{
-		Use:     "revoke {NAME | CREDENTIAL | TOKEN}",
-		Aliases: []string{"delete"},
-		Short:   "Revoke a token",
-		Long: `Revoke a cluster-issued token by name. To revoke a locally signed token, specify the token itself or
-its ID from the CREDENTIAL column of "ecpctl audit". Requests and event streams that use the token
-are then rejected.
-
-Anyone who knows the control plane's JWT secret can sign new tokens, so rotate the secret if it has
-also leaked.`,
-		Example: `  ecpctl token revoke ci
-  ecpctl token revoke sha256:5d41402abc4b2a76 -m "was in a log"`,
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(tokenNames)),
-	}
-	cmd.Flags().BoolVar(&signed, "signed", false, "treat the argument as the ID (jti claim) of a signed token")
-	cmd.Flags().StringVarP(&message, "message", "m", "", "reason for revoking a signed token")
-	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
-		credential := args[0]
-		if strings.Count(credential, ".") == 2 && strings.HasPrefix(credential, "eyJ") { // the token itself
-			sum := sha256.Sum256([]byte(credential))
-			credential = wire.SignedToken + hex.EncodeToString(sum[:8])
-		}
-		if signed || strings.Contains(credential, wire.SignedToken) {
-			w, err := c.RevokeSignedToken(cmd.Context(), credential, wire.RevocationPut{Message: message})
-			return env.ShowResult(w, err, func(t *cli.Table) { t.Line("token %s is revoked", cli.Clean(w.Name)) })
-		}
-		d, err := c.RevokeToken(cmd.Context(), credential)
-		return env.ShowDeleted("token "+credential, d, err)
-	})
-	return cmd
 }
 
 func tokenNames(ctx context.Context, c *client.Client, _ cli.PartialLine) ([]string, error) {

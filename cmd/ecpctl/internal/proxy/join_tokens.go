@@ -12,6 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/internal/loopback"
+	"github.com/org/envoy-control-plane/internal/apitoken"
 )
 
 // JoinTokensCommand returns the command "ecpctl join-tokens".
@@ -143,7 +144,7 @@ func joinTokensRevoke(env *cli.Env) *cobra.Command {
 
 // fleetOfJoinToken returns the fleet given in --fleet, or else the only one that has a join token with the name.
 func fleetOfJoinToken(ctx context.Context, c *client.Client, given, name string) (string, error) {
-	if strings.HasPrefix(name, "ecpjoin1.") { // keep the secret out of URLs and messages
+	if strings.HasPrefix(name, apitoken.JoinPrefix) { // keep the secret out of URLs and messages
 		return "", cli.Misuse(`specify the token's name, not the token; "ecpctl join-tokens list" shows the names`)
 	}
 	if given != "" {

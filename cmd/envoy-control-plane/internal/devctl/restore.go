@@ -8,6 +8,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/internal/advice"
 	"github.com/org/envoy-control-plane/fsm"
 )
 
@@ -39,6 +40,11 @@ func (s *session) restore(ctx context.Context) error {
 	if restored.LostCAs != nil {
 		for _, ca := range *restored.LostCAs {
 			s.say("warning: the restore has destroyed the local CA %s, which the snapshot lacks", ca)
+		}
+	}
+	if restored.Grants != nil {
+		for _, g := range *restored.Grants {
+			s.say("%s", advice.RestoredGrant(g))
 		}
 	}
 	if restored.Paused == nil {

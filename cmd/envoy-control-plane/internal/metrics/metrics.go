@@ -77,6 +77,7 @@ type fleetCollector struct {
 	agents                    func() agentstatus.Reports
 	fleets, revision, proxies *prometheus.Desc
 	rollout, bytes, bound     *prometheus.Desc
+	ended                     *prometheus.Desc
 	emptied, expiring         *prometheus.Desc
 	replaced                  *prometheus.Desc
 }
@@ -109,6 +110,8 @@ func newFleetCollector(state func() *fsm.State) *fleetCollector {
 			"history (old revisions), proxies (proxy records) or answers (responses stored for idempotency keys).", "kind"),
 		bound: d("ecp_state_bound_used_ratio", "Fraction of the memory quota (--state-budget) used by all tenants together "+
 			"(scope=cluster), or fraction of the per-tenant quota used by the largest tenant (scope=tenant).", "kind", "scope"),
+		ended: d("ecp_state_ended_grants", "Revoked, replaced or narrowed tokens and role bindings that the cluster remembers, "+
+			"so that a restore does not bring them back."),
 	}
 }
 
@@ -123,6 +126,7 @@ func (f *fleetCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- f.expiring
 	ch <- f.bytes
 	ch <- f.bound
+	ch <- f.ended
 }
 
 type fleetKey struct{ tenant, fleet string }
@@ -150,6 +154,7 @@ func (f *fleetCollector) Collect(ch chan<- prometheus.Metric) {
 		gauge(f.bound, float64(k.used)/float64(k.bound), k.kind, "cluster")
 		gauge(f.bound, 2*float64(k.most)/float64(k.bound), k.kind, "tenant")
 	}
+	gauge(f.ended, float64(st.Access().EndedGrants()))
 	counts := map[fleetKey]*count{}
 	fleets, others := 0, 0
 	for t := range st.Tenants("") {

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+)
+
+// asClusterAdmin starts an API with authentication, and returns a function that runs ecpctl as its admin.
+func asClusterAdmin(t *testing.T) func(args ...string) *result {
+	t.Helper()
+	const secret = "0123456789abcdef0123456789abcdef"
+	server, _ := startAPI(t, secret)
+	file := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(file, []byte(secret), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	root := ecpctl(t, server, "", "token", "create", "--secret-file", file, "--subject", "root", "--role", "admin").exits(cli.ExitDone).out
+	return func(args ...string) *result {
+		t.Helper()
+		return ecpctl(t, server, "", append([]string{"--token", strings.TrimSpace(root)}, args...)...)
+	}
+}
+
+func TestRevokeIssuedToken(t *testing.T) {
+	t.Parallel()
+	run := asClusterAdmin(t)
+	create := func() string {
+		return strings.TrimSpace(run("token", "create", "--subject", "ci", "--role", "admin").exits(cli.ExitDone).out)
+	}
+	revoke := func(value string, args ...string) *result {
+		t.Helper()
+		r := run(append([]string{"token", "revoke"}, args...)...)
+		if output := r.out + r.stderr; strings.Contains(output, value[10:30]) || strings.Contains(output, "--signed") {
+			t.Errorf("the output has the token's value, or suggests --signed: %s", output)
+		}
+		return r
+	}
+	for _, flag := range []string{"--signed=false", "--signed"} {
+		for _, form := range []string{"ci", "token:ci", "VALUE", "VALUE\r\n"} {
+			value := create()
+			revoke(value, strings.Replace(form, "VALUE", value, 1), flag).exits(cli.ExitDone)
+			run("--token", value, "whoami").exits(cli.ExitFailed).complains("unauthenticated")
+		}
+		old, successor := create(), create()
+		revoke(old, old, flag).exits(cli.ExitFailed).complains("nothing was revoked")
+		revoke(successor, successor[:35], flag).exits(cli.ExitFailed).complains("nothing was revoked")
+		revoke(successor, "ECP_TOKEN="+successor, flag).exits(cli.ExitFailed).complains("nothing was revoked")
+		run("--token", successor, "whoami").exits(cli.ExitDone)
+	}
+}
+
+func TestRestoreOmitsReplacedToken(t *testing.T) {
+	t.Parallel()
+	run := asClusterAdmin(t)
+	file := filepath.Join(t.TempDir(), "a.snapshot")
+	run("create", "tenant", "acme").exits(cli.ExitDone)
+	run("--tenant", "acme", "token", "create", "--subject", "ci", "--role", "admin").exits(cli.ExitDone)
+	run("--tenant", "acme", "bindings", "put", "web", "--group", "web", "--role", "viewer").exits(cli.ExitDone)
+	run("backup", file).exits(cli.ExitDone)
+	run("--tenant", "default", "token", "create", "--subject", "ci", "--role", "admin").exits(cli.ExitDone).
+		complains(`notice: this replaced the token "ci" of tenant "acme"`)
+	run("delete", "tenant", "acme").exits(cli.ExitDone)
+	run("restore", file, "--dry-run").exits(cli.ExitDone).prints(
+		`omits the token "ci" (admin of tenant acme), which was revoked, replaced or narrowed`,
+		`brings back the binding "web" ("web" as viewer of tenant acme)`)
+}

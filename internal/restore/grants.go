@@ -1,0 +1,76 @@
+package restore
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// Grants lists the tokens and role bindings of the tenants that a restore brings back, and says which of
+// them it omits. It applies the restore to a copy of the state, so that it cannot disagree with the real one.
+func Grants(current *fsm.State, backup *fsm.Backup) (grants []wire.RestoredGrant) {
+	restored, ok := simulate(current, backup)
+	if !ok {
+		return nil
+	}
+	// A tenant that comes back starts a new history.
+	returns := map[string]bool{}
+	for saved := range backup.Tenants("") {
+		row, _ := restored.Tenant(saved.Name)
+		returns[saved.Name] = row.GetFirstSeq() != saved.FirstSeq || row.GetFirstTenantSeq() != saved.FirstTenantSeq
+	}
+	access := restored.Access()
+	for k := range backup.Access().Tokens("") {
+		hasExpired := k.ExpiresAt != 0 && k.ExpiresAt <= current.Stamp()
+		if !returns[k.Grant.Tenant] || hasExpired {
+			continue
+		}
+		grant := describe("token", k.Name, k.Grant)
+		if row, _ := access.Token(k.Name); row != k {
+			grant.Omitted = reasonToOmit(access.TokenSince(backup.Access(), k))
+		}
+		grants = append(grants, grant)
+	}
+	for b := range backup.Access().Bindings("") {
+		if !returns[b.Grant.Tenant] {
+			continue
+		}
+		grant := describe("binding", b.Name, b.Grant)
+		grant.Holder = cmp.Or(b.Subject, b.Group, b.Email)
+		if row, _ := access.Binding(b.Name); row != b {
+			grant.Omitted = reasonToOmit(access.BindingSince(backup.Access(), b))
+		}
+		grants = append(grants, grant)
+	}
+	return grants
+}
+
+// simulate returns the state after a restore, unless the restore would be refused.
+func simulate(current *fsm.State, backup *fsm.Backup) (*fsm.State, bool) {
+	restore := &fsmpb.RestoreState{Sha256: backup.SHA256[:], Epoch: "dry run"}
+	entry := &fsmpb.Entry{
+		Stamp:    current.Stamp(),
+		Commands: []*fsmpb.Command{{Op: &fsmpb.Command_RestoreState{RestoreState: restore}}},
+	}
+	load := func([]byte) *fsm.State { return backup.State }
+	restored, results, _ := current.WithoutReadOnly().ApplyWith(current.Index()+1, entry, load)
+	return restored, fsm.ResultError(results[0]) == nil
+}
+
+func describe(kind, name string, g *fsmpb.Grant) wire.RestoredGrant {
+	return wire.RestoredGrant{Kind: kind, Name: name, Role: strings.ToLower(g.Role.String()), Tenant: g.Tenant, Fleet: g.Fleet}
+}
+
+func reasonToOmit(history fsm.GrantHistory) string {
+	switch history {
+	case fsm.GrantEnded:
+		return wire.OmittedRevoked
+	case fsm.GrantDoubtful:
+		return wire.OmittedDoubtful
+	default:
+		return wire.OmittedNameTaken
+	}
+}
