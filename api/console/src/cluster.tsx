@@ -12,14 +12,15 @@ export function ClusterPage() {
   const { data: c, error } = useData<Cluster>(path("cluster"), { busy: () => true });
   const { data: archive } = useData<{ alarms: string[] }>(path("cluster", "archive"));
   if (!c) return <main><h1>Cluster</h1><Trouble error={error} /></main>;
+  const withRegions = c.nodes.some((n) => n.region);
   return (
     <main>
       <div class="row"><h1>Cluster</h1>{c.leader ? <span>Leader: {c.leader}</span> : <Badge state="down">no leader: writes are blocked, proxies keep serving</Badge>}</div>
       {c.read_only && <p class="trouble">The cluster is read-only: {c.read_only.message || `set by ${c.read_only.by}`}</p>}
       {archive?.alarms.map((a) => <p class="trouble">{a}</p>)}
       <table>
-        <thead><tr><th>Node</th><th>State</th><th>Streams</th><th class="wide">Address</th><th class="wide">Zone</th><th class="wide">Lag</th><th class="wide">Build</th><th class="wide">Certificate expiry</th></tr></thead>
-        <tbody>{c.nodes.map((n) => <NodeRow key={n.id} node={n} index={c.index} />)}</tbody>
+        <thead><tr><th>Node</th><th>State</th><th>Streams</th><th class="wide">Address</th>{withRegions && <th class="wide">Region</th>}<th class="wide">Zone</th><th class="wide">Lag</th><th class="wide">Build</th><th class="wide">Certificate expiry</th></tr></thead>
+        <tbody>{c.nodes.map((n) => <NodeRow key={n.id} node={n} index={c.index} withRegion={withRegions} />)}</tbody>
       </table>
       {c.nodes.map((n) => n.problem && <p class="trouble">{n.id}: {n.problem}</p>)}
       {c.nodes.map((n) => n.warning && <p class="hint">{n.id}: {n.warning}</p>)}
@@ -43,15 +44,16 @@ export function NodeState({ node: n }: { node: Node }) {
   return <Badge state={n.healthy ? "healthy" : "unhealthy"}>{n.draining ? "draining" : n.stale ? "serving stale state" : n.healthy ? "healthy" : "unhealthy"}</Badge>;
 }
 
-function NodeRow({ node: n, index }: { node: Node; index: number }) {
+function NodeRow({ node: n, index, withRegion }: { node: Node; index: number; withRegion: boolean }) {
   return (
     <tr>
-      <td>{n.id}{n.leader && <small> leader</small>}{n.role !== "voter" && <small> non-voter</small>}</td>
+      <td>{n.id}{n.leader && <small> leader</small>}{n.prefer_leader && !n.leader && <small> preferred leader</small>}{n.role !== "voter" && <small> non-voter</small>}</td>
       <td><NodeState node={n} />{n.reason && <small> {n.reason}</small>}
         {n.certificate_expiry && Date.parse(n.certificate_expiry) < Date.now() + week && <div><Badge state="overdue">certificate expires {new Date(n.certificate_expiry).toLocaleString()}</Badge></div>}
       </td>
       <td>{n.streams}</td>
       <td class="wide">{n.address}</td>
+      {withRegion && <td class="wide">{n.region || "–"}</td>}
       <td class="wide">{n.zone || "–"}</td>
       <td class="wide">{count(Math.max(0, index - n.applied), "entry", "entries")}</td>
       <td class="wide">{n.build}</td>

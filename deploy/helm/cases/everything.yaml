@@ -8,6 +8,8 @@ secretsKey: {existingSecret: my-keys}
 preStopSeconds: 10
 stopTimeoutSeconds: 60
 zoneLabel: example.com/zone
+regionLabel: example.com/region
+preferLeader: true
 resources:
   requests: {cpu: 2, memory: 4Gi}
   limits: {memory: 6144Mi}

@@ -10,3 +10,4 @@ image:
   digest: sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 persistence: {whenScaled: Delete, size: 1Ti, storageClass: fast}
 xds: {bootstrap: false}
+region: eu

@@ -171,6 +171,14 @@ stopTimeoutSeconds: 25
 # spread across zones, but voters are chosen without regard to zones.
 zoneLabel: topology.kubernetes.io/zone
 
+# The region of all pods, as in their proxies' locality. If the Kubernetes cluster spans regions, set
+# regionLabel instead, to a pod label such as topology.kubernetes.io/region.
+region: ""
+regionLabel: ""
+
+# Whether these pods take over the leadership from the nodes that lack this setting.
+preferLeader: false
+
 resources:
   requests:
     cpu: 250m

@@ -63,6 +63,9 @@ func ClusterCommand(env *cli.Env) *cobra.Command {
 func showCluster(ctx context.Context, env *cli.Env, c *client.Client) error {
 	cl, err := c.Cluster(ctx)
 	if err == nil && env.WantsCSV() {
+		if hasRegions(cl.Nodes) {
+			env.SetCSVColumns(nodeColumns + " region")
+		}
 		return env.WriteCSV(cl.Nodes)
 	}
 	return env.ShowResult(cl, err, func(t *cli.Table) {
@@ -88,11 +91,25 @@ func showCluster(ctx context.Context, env *cli.Env, c *client.Client) error {
 	})
 }
 
+// hasRegions reports whether the output has a column for regions. It is the last one, and is absent
+// without regions, because scripts count the columns.
+func hasRegions(nodes []wire.Node) bool {
+	return slices.ContainsFunc(nodes, func(n wire.Node) bool { return n.Region != "" })
+}
+
 func nodeRows(t *cli.Table, nodes ...wire.Node) {
-	t.Optional("STREAMS", "BUILD", "EXPIRES", "ZONE", "APPLIED", "SUPPORTS")
-	t.Row("NODE", "ROLE", "LEADER", "HEALTH", "APPLIED", "STREAMS", "ADDRESS", "ZONE", "BUILD", "SUPPORTS", "EXPIRES")
+	withRegions := hasRegions(nodes)
+	row := func(region string, cells ...any) {
+		if withRegions {
+			cells = append(cells, region)
+		}
+		t.Row(cells...)
+	}
+	t.Optional("REGION", "STREAMS", "BUILD", "EXPIRES", "ZONE", "APPLIED", "SUPPORTS")
+	row("REGION", "NODE", "ROLE", "LEADER", "HEALTH", "APPLIED", "STREAMS", "ADDRESS", "ZONE", "BUILD", "SUPPORTS", "EXPIRES")
 	for _, n := range nodes {
-		t.Row(n.ID, n.Role, leaderMark(n.Leader), nodeHealth(n), n.Applied, n.Streams, n.Address, n.Zone, n.Build, n.SupportedLevel, n.CertificateExpiry)
+		row(n.Region, n.ID, n.Role, leaderMark(n), nodeHealth(n), n.Applied, n.Streams, n.Address, n.Zone,
+			n.Build, n.SupportedLevel, n.CertificateExpiry)
 	}
 	for _, n := range nodes {
 		if n.Problem != "" {
@@ -137,9 +154,12 @@ func backupLine(s wire.BackupStatus) string {
 	return fmt.Sprintf("%s, to %s, %s%s", cli.Clean(s.State), cli.Clean(s.Target), last, cli.Prefixed(": ", s.Reason))
 }
 
-func leaderMark(leader bool) string {
-	if leader {
+func leaderMark(n wire.Node) string {
+	switch {
+	case n.Leader:
 		return "leader"
+	case n.PreferLeader:
+		return "preferred"
 	}
 	return ""
 }

@@ -296,8 +296,12 @@ func TestJoin(t *testing.T) {
 	t.Parallel()
 	first, second, third := newTestHost(t), newTestHost(t), newTestHost(t)
 	first.write("node.env", "LOG_LEVEL=error\n")
-	_, err := first.init("--node-id=cp-0", "--public-host=cp.example.com", "--zone=a")
+	_, err := first.init("--node-id=cp-0", "--public-host=cp.example.com", "--zone=a", "--region=eu", "--prefer-leader")
 	noError(t, err)
+	if config := first.files()[configFileName]; !strings.Contains(config, "region: eu\n") ||
+		!strings.Contains(config, "prefer-leader: true\n") {
+		t.Errorf("the configuration is\n%s", config)
+	}
 	token := first.invite("cp-1", time.Now())
 
 	foreign := newTestHost(t)
@@ -340,7 +344,7 @@ func TestJoin(t *testing.T) {
 		}
 	}
 	if config := joined[configFileName]; !strings.Contains(config, "public-host: cp.example.com\n") ||
-		!strings.Contains(config, "bootstrap-expect: 0\n") || strings.Contains(config, "zone") {
+		!strings.Contains(config, "bootstrap-expect: 0\n") || regexp.MustCompile(`zone|region|prefer-leader`).MatchString(config) {
 		t.Errorf("the configuration is\n%s", config)
 	}
 	noError(t, second.join(first.invite("cp-1", time.Now().Add(-time.Hour)))) // a member needs no invitation

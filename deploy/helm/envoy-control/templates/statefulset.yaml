@@ -122,6 +122,23 @@ spec:
                 fieldRef:
                   fieldPath: metadata.labels['{{ . }}']
             {{- end }}
+            {{- if and .Values.region .Values.regionLabel }}
+            {{- fail "set either region or regionLabel" }}
+            {{- end }}
+            {{- with .Values.region }}
+            - name: ECP_REGION
+              value: {{ quote . }}
+            {{- end }}
+            {{- with .Values.regionLabel }}
+            - name: ECP_REGION
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['{{ . }}']
+            {{- end }}
+            {{- if .Values.preferLeader }}
+            - name: PREFER_LEADER
+              value: "true"
+            {{- end }}
             {{- if .Values.postgresql.enabled }}
             - name: PGPASSWORD
               valueFrom:

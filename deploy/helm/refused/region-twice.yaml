@@ -1,0 +1,3 @@
+# set either region or regionLabel
+region: eu
+regionLabel: topology.kubernetes.io/region
