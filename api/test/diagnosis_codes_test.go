@@ -51,6 +51,12 @@ var problemCases = map[diagnosis.Code]problemCase{
 		x.get(problemsPath).lists()
 		x.report.Nodes[2].Voter = false
 	}},
+	diagnosis.QuorumInOneLocation: {"note", "cluster", func(x *installation) {
+		x.report.Nodes[0].Voter = true
+		x.report.Nodes[0].Region = "eu"
+		x.get(problemsPath).lists()
+		x.report.Nodes[1].Region = "us"
+	}},
 	diagnosis.NotChecked: {"note", "cluster", func(x *installation) {
 		x.nodes["n2"] = diagnosis.Node{Older: true}
 	}},

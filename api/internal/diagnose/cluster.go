@@ -42,6 +42,7 @@ func (k *checkup) checkCluster(ctx context.Context) *fsmpb.ClusterReport {
 	}
 	k.checkLeader(report)
 	k.checkVoters(report)
+	k.checkLocations(report)
 	k.refusals = map[diagnosis.Subject]diagnosis.Finding{}
 	for _, n := range report.GetNodes() {
 		k.checkNode(n, nodes[n.GetId()], hasLeader(report))

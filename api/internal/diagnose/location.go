@@ -1,0 +1,67 @@
+package diagnose
+
+import (
+	"fmt"
+
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/diagnosis"
+)
+
+// checkLocations notes a region or zone that holds a quorum although the nodes span several.
+func (k *checkup) checkLocations(report *fsmpb.ClusterReport) {
+	if cause := quorumInOneLocation(report.GetNodes()); cause != "" {
+		k.Add(diagnosis.QuorumInOneLocation, diagnosis.Cluster(), cause, showCluster)
+	}
+}
+
+// quorumInOneLocation returns the cause of the note, "" for none. It names the smallest location
+// that holds a quorum.
+func quorumInOneLocation(nodes []*fsmpb.NodeReport) string {
+	voters := 0
+	regions := votersByLocation{}
+	for _, n := range nodes {
+		if n.GetVoter() {
+			voters++
+		}
+		if n.GetRegion() != "" {
+			regions.add("region "+n.GetRegion(), n)
+		}
+	}
+	zones := votersByLocation{}
+	for _, n := range nodes {
+		switch {
+		case n.GetZone() == "":
+		case n.GetRegion() != "" && len(regions) > 1: // zones of different regions may share a name
+			zones.add(fmt.Sprintf("zone %s of region %s", n.GetZone(), n.GetRegion()), n)
+		default:
+			zones.add("zone "+n.GetZone(), n)
+		}
+	}
+	for _, locations := range []votersByLocation{zones, regions} {
+		for name, held := range locations {
+			if len(locations) > 1 && held > voters/2 {
+				return fmt.Sprintf("%s holds a quorum, %d of %d voters, so writes fail if it is lost; %s",
+					name, held, voters, spreadAdvice(len(regions)))
+			}
+		}
+	}
+	return ""
+}
+
+func spreadAdvice(regions int) string {
+	if regions > 1 {
+		return "to prevent that, give every node a --region, and run nodes that may vote in three regions"
+	}
+	return "to prevent that, spread the nodes that may vote evenly over three zones"
+}
+
+// votersByLocation also has the locations whose nodes are all non-voters.
+type votersByLocation map[string]int
+
+func (v votersByLocation) add(location string, n *fsmpb.NodeReport) {
+	held := v[location]
+	if n.GetVoter() {
+		held++
+	}
+	v[location] = held
+}
