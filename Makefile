@@ -268,7 +268,7 @@ precompile: $(COMPILER)
 
 .PHONY: simulate
 simulate: ## Run SCHEDULES=1000 random fault schedules against simulated clusters and rollouts
-	ECP_SCHEDULES=$$((($(SCHEDULES) + 24) / 25)) $(GO_TEST) -timeout 12h -run 'TestSimulation$$' ./cluster
+	ECP_SCHEDULES=$$((($(SCHEDULES) + 24) / 25)) $(GO_TEST) -timeout 12h -run 'TestSimulation(WithRegions)?$$' ./cluster
 	ECP_SCHEDULES=$$((($(SCHEDULES) + 199) / 200)) $(GO_TEST) -timeout 12h -run 'TestSimulation$$' ./cluster/rollout
 	ECP_SEED=0 ECP_SCHEDULES=10 $(GO_TEST) -run 'TestSimulation$$|TestDetection' -v ./internal/traffic/sitecheck
 

@@ -13,11 +13,30 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 )
 
-// TransferLeadership makes a node the leader. If nodeID is empty, any voter will do.
+// TransferLeadership makes a node the leader. If nodeID is empty, any voter will do. Config.PreferLeader
+// does not undo that before the next election.
 func (n *Node) TransferLeadership(ctx context.Context, nodeID string) error {
 	return n.onLeader(ctx, func(ctx context.Context, c clusterpb.PeerClient) (*clusterpb.Outcome, error) {
 		return c.Transfer(ctx, &clusterpb.TransferRequest{NodeId: nodeID})
-	}, func(ctx context.Context) error { return n.transferAsLeader(ctx, nodeID) })
+	}, func(ctx context.Context) error { return n.transferOnRequest(ctx, nodeID) })
+}
+
+// transferOnRequest is transferAsLeader for an operator's choice. The successor learns of that from
+// the probe that precedes the transfer.
+func (n *Node) transferOnRequest(ctx context.Context, nodeID string) error {
+	term := n.Term()
+	if !n.IsLeader() {
+		return errNotLeader
+	}
+	if nodeID != n.cfg.NodeID {
+		term++
+	}
+	before := n.handovers.choose(term)
+	err := n.transferAsLeader(ctx, nodeID)
+	if err != nil {
+		n.handovers.choose(before)
+	}
+	return err
 }
 
 // RemoveNode removes a node from the cluster for good. It is refused if the

@@ -33,13 +33,15 @@
 // node together with its disk, so a node with a new disk is a new server (a new incarnation), which
 // joins as a non-voter. The leader probes all servers, and plan picks the next change: one at a
 // time, and never one that would lose quorum. No IP addresses are stored: names are resolved on
-// every dial.
+// every dial. If all members have a region, and there are three or more, plan gives none a quorum.
 //
 // # Failures
 //
 //   - The leader is lost: the other nodes elect a new one in under a second, and writes wait for it.
 //     With Timers.Probe, a leader that is only stalled gets more time.
 //   - A quorum cannot connect to the leader: it hands over to a voter that they can reach.
+//   - One link is cut: the leader hands over to a voter that reaches more nodes (watchSuccessors),
+//     and the other nodes send their queries through the leader (ask).
 //   - A link is slow: a transfer times out only when it stops making progress.
 //   - Quorum is lost: writes and strong reads fail. Everything else keeps working.
 //   - A clock is wrong: its node does not lead. If it has moved the log time into the future anyway,
@@ -56,6 +58,7 @@
 //
 // # Tests
 //
-// Most whole-cluster tests run in simulated time; see simulated. TestSimulation adds random faults.
+// Most whole-cluster tests run in simulated time; see simulated. TestSimulation adds random faults,
+// and TestSimulationWithRegions also checks that the voters and the leadership settle.
 // Package internal/test/faults injects faults into real processes, disks and networks.
 package cluster

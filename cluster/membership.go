@@ -35,6 +35,8 @@ type membership struct {
 
 	// seen holds the status of each server in the configuration; nil before the first probe.
 	seen atomic.Pointer[[]serverStatus]
+	// latest is the last round. It may be from an earlier term.
+	latest atomic.Pointer[probeRound]
 	// next is the next planned step.
 	next atomic.Pointer[step]
 	// full is set while the disks of a majority of the voters are full.
@@ -57,10 +59,15 @@ func newMembership(n *Node) *membership {
 
 // probeRound is the result of the leader's probe of all servers.
 type probeRound struct {
-	term    uint64
-	servers []raft.Server
-	infos   map[string]*clusterpb.NodeInfo
-	due     step
+	term     uint64
+	servers  []raft.Server
+	infos    map[string]*clusterpb.NodeInfo
+	statuses []serverStatus
+	due      step
+	// transferring are the servers that missed the probe, but are receiving a slow transfer.
+	transferring []string
+	// fitSince says since when each voter that could take over has been fit to lead.
+	fitSince map[string]time.Time
 }
 
 // watchServers probes the servers while this node leads. It never waits for a commit or for
@@ -97,12 +104,18 @@ func (m *membership) probeServers(ctx context.Context, rt *runtime, seen *livene
 	infos := m.n.probeAll(ctx, rt, servers)
 	m.n.condition.observe(servers, infos)
 	statuses := seen.observe(term, time.Now(), serverStatuses(m.n.ident.ServerID(), servers, infos, commit))
-	seen.excuseTransfers(rt.streams, infos)
+	transferring := seen.excuseTransfers(rt.streams, infos)
 	m.markScaledDown(statuses, seen)
+	for i, s := range statuses {
+		statuses[i].region = regionOf(m.n.State(), s.serverID, infos[s.serverID])
+	}
 	m.seen.Store(&statuses)
 	due := plan(statuses)
 	m.next.Store(&due)
-	return probeRound{term: term, servers: servers, infos: infos, due: due}
+	round := probeRound{term: term, servers: servers, infos: infos, statuses: statuses, due: due, transferring: transferring}
+	round.fitSince = m.fitSince(&round, m.latest.Load(), time.Now())
+	m.latest.Store(&round)
+	return round
 }
 
 // run does the work that can wait for a commit.
@@ -287,6 +300,7 @@ func (m *membership) record(ctx context.Context, rt *runtime, why string) {
 		return
 	}
 	now := &fsmpb.Membership{Leader: m.n.cfg.NodeID, Term: term, Members: recordedMembers(rt.servers())}
+	m.addRegions(st, now)
 	if proto.Equal(now, st.Membership()) {
 		return
 	}
@@ -377,6 +391,7 @@ func (t *livenessTracker) observe(term uint64, now time.Time, servers []serverSt
 		}
 		next[s.serverID] = was
 		s.zone = was.zone
+		s.silent = was.silent
 		s.caughtUp = s.caughtUp && was.probes >= minProbes
 		s.gone = was.silent >= successionAfter
 		s.failed = t.replaceAfter > 0 && was.silent >= t.replaceAfter
@@ -387,14 +402,17 @@ func (t *livenessTracker) observe(term uint64, now time.Time, servers []serverSt
 }
 
 // excuseTransfers resets the silence of the servers that missed a probe but are receiving a slow
-// transfer. Their probes time out in the queue behind that transfer, which a removal would end.
-func (t *livenessTracker) excuseTransfers(streams *transport.Streams, infos map[string]*clusterpb.NodeInfo) {
+// transfer. Their probes time out in the queue behind that transfer, which a removal would end. It
+// returns those servers.
+func (t *livenessTracker) excuseTransfers(streams *transport.Streams, infos map[string]*clusterpb.NodeInfo) (excused []string) {
 	for id, server := range t.servers {
 		if infos[id] == nil && streams.Transferring(id) {
 			server.silent = 0
 			t.servers[id] = server
+			excused = append(excused, id)
 		}
 	}
+	return excused
 }
 
 // serverStatuses combines the Raft configuration with the responses to a probe.
@@ -405,7 +423,8 @@ func serverStatuses(leader string, servers []raft.Server, infos map[string]*clus
 		out = append(out, serverStatus{
 			serverID: string(s.ID), zone: info.GetZone(), voter: s.Suffrage == raft.Voter,
 			leader: string(s.ID) == leader, alive: info != nil && !info.OutOfRaft,
-			willing: info.GetVoter(), caughtUp: info != nil && info.Applied+maxLag >= commit && info.Applied > 0,
+			preferred: info.GetPreferLeader(),
+			willing:   info.GetVoter(), caughtUp: info != nil && info.Applied+maxLag >= commit && info.Applied > 0,
 		})
 	}
 	return out

@@ -35,6 +35,7 @@ type Node struct {
 	membership *membership
 	timekeeper *timekeeper
 	condition  condition
+	handovers  handoverHistory
 	backups    *backups
 	// restoreFrom is the checksum of Config.Restore, "" for none.
 	restoreFrom string

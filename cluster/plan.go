@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // maxVoters is the number of voting nodes. Further nodes are non-voters, which still serve proxies
@@ -17,9 +18,14 @@ const maxVoters = 5
 type serverStatus struct {
 	serverID string
 	// zone is the zone that the server last reported, or "".
-	zone   string
+	zone string
+	// region is the region that the server reports or, if it is down, the recorded one. It is ""
+	// below fsm.LevelRegions.
+	region string
 	voter  bool
 	leader bool
+	// preferred: the server has Config.PreferLeader. Only known while it is alive.
+	preferred bool
 	// alive: the server responded to the last probe and participates in Raft.
 	alive bool
 	// willing: the server may vote, because it is neither configured as a non-voter nor demoted by
@@ -28,6 +34,8 @@ type serverStatus struct {
 	// caughtUp: the server lags by at most maxLag entries and responded to the last minProbes
 	// probes.
 	caughtUp bool
+	// silent is how long the server has been down.
+	silent time.Duration
 	// gone: the server has been down for successionAfter.
 	gone bool
 	// failed: the server has been down for Config.ReplaceAfter.
@@ -80,9 +88,15 @@ func (s *step) String() string {
 func plan(servers []serverStatus) step {
 	l := serverList(slices.Clone(servers))
 	slices.SortFunc(l, func(a, b serverStatus) int { return byID(a.serverID, b.serverID) })
+	rules := []func() step{l.replaceIncarnations, l.removeSilent}
+	if l.spansRegions() {
+		rules = append(rules, l.growAcrossRegions, l.demoteSurplus, l.replaceAcrossRegions, l.balanceRegions, l.shrinkCrowdedRegion)
+	} else {
+		rules = append(rules, l.replaceVoters, l.resize, l.balanceZones)
+	}
 	wait := step{}
-	for _, rule := range []func(serverList) step{serverList.replaceIncarnations, serverList.removeSilent, serverList.replaceVoters, serverList.resize, serverList.balanceZones} {
-		s := rule(l)
+	for _, rule := range rules {
+		s := rule()
 		if s.change != nothing {
 			return s
 		}
@@ -144,12 +158,9 @@ func (l serverList) removeSilent() step {
 // size of the quorum. An unwilling voter is demoted if the other live voters form a quorum.
 func (l serverList) replaceVoters() step {
 	voters, ready, wait := l.voters(), l.candidates(), step{}
-	full := voters > maxVoters || (voters%2 == 0 && voters > 2)
+	full := hasSurplus(voters)
 	for _, s := range l.votersToReplace() {
-		node, why := nodeOf(s.serverID), "is configured as a non-voter"
-		if s.failed {
-			why = "has been unreachable for too long"
-		}
+		node, why := nodeOf(s.serverID), s.whyReplaced()
 		switch {
 		case !full && len(ready) > 0:
 			return step{promote, ready[0].serverID, fmt.Sprintf("to replace %s, which %s", node, why)}
@@ -172,7 +183,7 @@ func (l serverList) resize() step {
 	switch {
 	case voters < maxVoters && len(ready) >= 1+voters%2: // an odd number needs two more
 		return step{promote, ready[0].serverID, "enough nodes are available for a larger, odd number of voters"}
-	case voters > maxVoters, voters > 2 && voters%2 == 0:
+	case hasSurplus(voters):
 		if quorumWithout(l, surplus) {
 			return step{demote, surplus, "the cluster keeps an odd number of voters, spread across zones"}
 		}
@@ -180,6 +191,9 @@ func (l serverList) resize() step {
 	}
 	return step{why: l.missing()}
 }
+
+// hasSurplus reports whether a number of voters is too large, or even and more than two.
+func hasSurplus(voters int) bool { return voters > maxVoters || voters > 2 && voters%2 == 0 }
 
 // missing explains why there are not more voters.
 func (l serverList) missing() string {
@@ -237,12 +251,22 @@ func (l serverList) votersToReplace() []serverStatus {
 
 func (s serverStatus) losesVote() bool { return s.voter && (s.failed || (s.alive && !s.willing)) }
 
+// whyReplaced completes a sentence about a voter that loses its vote.
+func (s serverStatus) whyReplaced() string {
+	if s.failed {
+		return "has been unreachable for too long"
+	}
+	return "is configured as a non-voter"
+}
+
 // candidates returns the nodes that can be promoted, starting with the zones that have the fewest
 // voters. A node with two incarnations is not a candidate until one of them is gone.
 func (l serverList) candidates() []serverStatus {
 	zones := l.zones()
 	out := slices.DeleteFunc(slices.Clone(l), func(s serverStatus) bool { return s.voter || !s.alive || !s.willing || !s.caughtUp || l.hasTwin(s) })
-	slices.SortStableFunc(out, func(a, b serverStatus) int { return cmp.Compare(zones[a.zone], zones[b.zone]) })
+	slices.SortStableFunc(out, func(a, b serverStatus) int {
+		return cmp.Or(cmp.Compare(zones[a.zone], zones[b.zone]), compareBool(b.preferred, a.preferred))
+	})
 	return out
 }
 
@@ -265,15 +289,20 @@ func (l serverList) zones() map[string]int {
 }
 
 // surplus returns the voter to demote when there is one too many. It prefers an unreachable voter,
-// then one whose node has two incarnations, then one in the zone with the most voters. It never
-// returns the leader.
+// then one whose node has two incarnations, then one in the zone with the most voters, then one
+// that is not a preferred leader. It never returns the leader.
 func (l serverList) surplus() string {
 	zones, id, found := l.zones(), "", serverStatus{}
 	for _, s := range l {
 		if !s.voter || s.leader {
 			continue
 		}
-		if id == "" || cmp.Or(compareBool(found.alive, s.alive), compareBool(l.hasTwin(s), l.hasTwin(found)), cmp.Compare(zones[s.zone], zones[found.zone])) >= 0 {
+		order := cmp.Or(
+			compareBool(found.alive, s.alive),
+			compareBool(l.hasTwin(s), l.hasTwin(found)),
+			cmp.Compare(zones[s.zone], zones[found.zone]),
+			compareBool(found.preferred, s.preferred))
+		if id == "" || order >= 0 {
 			id, found = s.serverID, s
 		}
 	}

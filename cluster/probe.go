@@ -17,18 +17,27 @@ const probeTimeout = time.Second
 
 // probe asks one node how it is. key is a server id, or "@" and an address.
 func probe(ctx context.Context, p *peers, key string) (*clusterpb.NodeInfo, error) {
+	return probeWith(ctx, p, key, &clusterpb.ProbeRequest{}, probeTimeout)
+}
+
+func probeWith(ctx context.Context, p *peers, key string, req *clusterpb.ProbeRequest, timeout time.Duration) (*clusterpb.NodeInfo, error) {
 	client, err := p.clientOf(key)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return client.Probe(ctx, &clusterpb.ProbeRequest{})
+	return client.Probe(ctx, req)
 }
 
 // probeAll asks all these servers, this node included. Servers that do not answer
 // are missing from the result. The clocks of the others are recorded as their responses arrive.
+// A leader's probes carry its handoverHistory.
 func (n *Node) probeAll(ctx context.Context, rt *runtime, servers []raft.Server) map[string]*clusterpb.NodeInfo {
+	req := &clusterpb.ProbeRequest{}
+	if rt.raft.State() == raft.Leader {
+		req.Handovers = n.handovers.message(rt.raft.CurrentTerm(), time.Now())
+	}
 	infos := map[string]*clusterpb.NodeInfo{}
 	var (
 		mu sync.Mutex
@@ -40,7 +49,7 @@ func (n *Node) probeAll(ctx context.Context, rt *runtime, servers []raft.Server)
 			info := n.info()
 			if id != n.ident.ServerID() {
 				var err error
-				if info, err = probe(ctx, rt.peers, id); err != nil || info.ServerId != id {
+				if info, err = probeWith(ctx, rt.peers, id, req, probeTimeout); err != nil || info.ServerId != id {
 					return
 				}
 				n.timekeeper.observe(info)

@@ -51,6 +51,8 @@ type reach struct {
 type peerReach struct {
 	// failingSince is the start of the first of consecutive failed checks; zero if the last one passed.
 	failingSince time.Time
+	// doubted means that a query to the server has failed or been slow since its last check.
+	doubted bool
 	// called is when the server last probed this node.
 	called time.Time
 	// blocked means that the server is running, but its port is unreachable.
@@ -111,11 +113,12 @@ func (n *Node) logBlocked(before, now []string) {
 	}
 }
 
-// serversToCheck returns the leader and the servers whose last check failed. On a voter, it adds the
-// voters whose round-trip time is still uncertain, or all of them.
+// serversToCheck returns the leader, the servers whose last check failed, and the doubted ones. On a
+// voter, it adds the voters whose round-trip time is still uncertain, or all of them.
 func (n *Node) serversToCheck(rt *runtime, servers []raft.Server, leader string, allVoters bool) (due []raft.Server) {
 	self := n.ident.ServerID()
 	voting := slices.Contains(voterIDs(servers), self)
+	suspects := rt.reach.where(func(p *peerReach) bool { return p.doubted || !p.failingSince.IsZero() })
 	for _, s := range servers {
 		id := string(s.ID)
 		if id == self {
@@ -123,7 +126,7 @@ func (n *Node) serversToCheck(rt *runtime, servers []raft.Server, leader string,
 		}
 		_, samples := rt.reach.roundTrip(id)
 		voterIsDue := voting && s.Suffrage == raft.Voter && (allVoters || samples < minRoundTripSamples)
-		if id == leader || voterIsDue || rt.reach.failing(id) {
+		if id == leader || voterIsDue || slices.Contains(suspects, id) {
 			due = append(due, s)
 		}
 	}
@@ -221,6 +224,7 @@ func (r *reach) record(self string, servers []raft.Server, checks []reachCheck, 
 	r.peers = peers
 	for _, check := range checks {
 		p := peers[check.serverID]
+		p.doubted = false
 		p.findsUsBlocked = slices.Contains(check.info.GetBlocked(), self)
 		if check.info != nil {
 			p.roundTrips = append(p.roundTrips, check.took)
@@ -245,6 +249,16 @@ func (r *reach) noteCall(serverID string) {
 	defer r.mu.Unlock()
 	if p := r.peers[serverID]; p != nil {
 		p.called = time.Now()
+	}
+}
+
+// doubt has a server checked in the next round. Nodes do not check all others regularly, because that
+// traffic would grow with the square of their number.
+func (r *reach) doubt(serverID string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p := r.peers[serverID]; p != nil {
+		p.doubted = true
 	}
 }
 

@@ -6,11 +6,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/fsm"
 )
 
 func TestRegionsAreInLoadsAndReports(t *testing.T) {
@@ -33,6 +35,34 @@ func TestRegionsAreInLoadsAndReports(t *testing.T) {
 				t.Errorf("reported as %v", got)
 			}
 		}
+	})
+}
+
+// Before the upgrade is finalized, an older leader could still take over.
+func TestRegionsCountOnlyFromTheirLevel(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		sites := newSites(t, 5, func(i int, c *Config, d *Deps) {
+			c.Region = []string{"a", "a", "a", "b", "c"}[i]
+			if i == 0 {
+				d.supports = fsm.LevelRegions - 1
+			}
+		})
+		upAll(sites)
+		awaitReady(t, sites...)
+		time.Sleep(10 * time.Second)
+		n := sites[4].node
+		if len(voters(n)) != 5 || recordedRegion(n.State(), n.ident.ServerID()) != "" {
+			t.Fatalf("the membership is %v", n.State().Membership())
+		}
+		sites[0].kill()
+		sites[0].deps.supports = 0
+		sites[0].up()
+		awaitReady(t, sites[0])
+		must(t, until("the upgrade is finalized", func() bool {
+			_, err := n.Finalize(t.Context(), "ann")
+			return err == nil
+		}))
+		must(t, until("there are three voters", func() bool { return len(voters(n)) == 3 }))
 	})
 }
 

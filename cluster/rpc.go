@@ -25,7 +25,6 @@ import (
 	"github.com/org/envoy-control-plane/cluster/transport"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/peerwait"
 )
 
 // server answers the RPCs of other nodes.
@@ -90,7 +89,21 @@ func (s *server) Probe(ctx context.Context, req *clusterpb.ProbeRequest) (*clust
 		rt.reach.noteCall(hello.GetSource())
 	}
 	s.n.fence.hear(req.GetRecoveryNotices(), time.Now())
-	return s.n.info(), nil
+	if !s.n.isCalledByLeader(ctx) {
+		return s.n.info(), nil
+	}
+	s.n.handovers.follow(req.GetHandovers(), time.Now())
+	reached := s.n.reachableAmong(ctx, req.GetSurvey())
+	info := s.n.info()
+	info.Reached = reached
+	return info, nil
+}
+
+// isCalledByLeader reports whether a call comes from the leader of this node's cluster.
+func (n *Node) isCalledByLeader(ctx context.Context) bool {
+	caller, leader := transport.CallerOf(ctx), n.leaderServer()
+	isFromMember := caller.Hello.GetTarget() != "" // see authorize
+	return isFromMember && leader != "" && caller.Hello.GetSource() == leader && caller.SpeaksFor(leader)
 }
 
 // Promise implements clusterpb.PeerServer. Only the coordinator asks.
@@ -119,7 +132,7 @@ func (s *server) Remove(ctx context.Context, req *clusterpb.RemoveRequest) (*clu
 
 // Transfer implements clusterpb.PeerServer.
 func (s *server) Transfer(ctx context.Context, req *clusterpb.TransferRequest) (*clusterpb.Outcome, error) {
-	return outcomeReply(s.n.transferAsLeader(ctx, req.GetNodeId())), nil
+	return outcomeReply(s.n.transferOnRequest(ctx, req.GetNodeId())), nil
 }
 
 // Drain implements clusterpb.PeerServer.
@@ -229,6 +242,9 @@ func (s *server) Confirm(context.Context, *clusterpb.ConfirmRequest) (*clusterpb
 
 // Query implements clusterpb.PeerServer.
 func (s *server) Query(ctx context.Context, req *clusterpb.QueryRequest) (*clusterpb.QueryReply, error) {
+	if req.GetRelay() != nil {
+		return &clusterpb.QueryReply{Relayed: s.n.relay(ctx, req.GetRelayTo(), req.GetRelay())}, nil
+	}
 	if q := req.GetTraffic(); q != nil {
 		return &clusterpb.QueryReply{Traffic: s.n.answerTraffic(q)}, nil
 	}
@@ -465,15 +481,9 @@ func (n *Node) query(ctx context.Context, rt *runtime, serverID string, q *fsmpb
 	if serverID == n.ident.ServerID() {
 		return n.answerQuery(ctx, q)
 	}
-	client, err := rt.peers.clientOf(serverID)
+	reply, err := n.ask(ctx, rt, serverID, &clusterpb.QueryRequest{Query: q})
 	if err != nil {
 		return nil, err
-	}
-	ctx, end := peerwait.Begin(ctx, serverID)
-	defer end()
-	reply, err := client.Query(ctx, &clusterpb.QueryRequest{Query: q})
-	if err != nil {
-		return nil, fmt.Errorf("query %s: %w", nodeOf(serverID), err)
 	}
 	if err := errorOf(reply.Outcome); err != nil {
 		return nil, err

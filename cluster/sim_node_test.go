@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -121,6 +122,9 @@ func (h *simHost) config() Config {
 	}
 	for _, other := range h.sim.hosts {
 		c.Join = append(c.Join, other.id+":7946")
+	}
+	if configure := h.sim.plan.configure; configure != nil {
+		configure(slices.Index(h.sim.hosts, h), &c)
 	}
 	return c
 }

@@ -11,6 +11,10 @@ type simPlan struct {
 	hosts, founders int
 	timers          Timers
 	steps           []simStep
+	// configure, if set, adapts a node's configuration at each start.
+	configure func(host int, c *Config)
+	// settled, if set, makes further checks once all nodes have recovered from the faults.
+	settled func(s *simulation) error
 	// For TestSimulationFinds:
 	forgets   string
 	freshKeys bool

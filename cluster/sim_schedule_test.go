@@ -17,9 +17,15 @@ import (
 // scenario runs a fixed schedule on three nodes.
 func scenario(t *testing.T, do func(s *simulation) error) {
 	t.Helper()
+	scenarioWith(t, simPlan{hosts: 3, founders: 3, timers: Timers{Commit: 150 * time.Millisecond}}, do)
+}
+
+// scenarioWith runs a fixed schedule on the nodes of a plan.
+func scenarioWith(t *testing.T, plan simPlan, do func(s *simulation) error) {
+	t.Helper()
 	simulated(t, func(t *testing.T) {
 		dir := t.TempDir()
-		s := newSimulation(1, dir, simPlan{hosts: 3, founders: 3, timers: Timers{Commit: 150 * time.Millisecond}})
+		s := newSimulation(1, dir, plan)
 		defer s.end()
 		s.down(func(*simHost) {}, s.hosts...)()
 		err := s.found()

@@ -128,6 +128,11 @@ func (s *simulation) run() {
 	if s.final != nil {
 		s.awaitArchive()
 	}
+	if s.final != nil && s.plan.settled != nil {
+		if err := s.plan.settled(s); err != nil {
+			s.checks.broken("%w", err)
+		}
+	}
 }
 
 // faults begins and ends all faults of the plan.

@@ -3,11 +3,9 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/peerwait"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
@@ -23,15 +21,9 @@ func (n *Node) queryTraffic(ctx context.Context, rt *runtime, serverID string, q
 	if serverID == n.ident.ServerID() {
 		return n.answerTraffic(q), nil
 	}
-	client, err := rt.peers.clientOf(serverID)
+	reply, err := n.ask(ctx, rt, serverID, &clusterpb.QueryRequest{Traffic: q})
 	if err != nil {
 		return nil, err
-	}
-	ctx, end := peerwait.Begin(ctx, serverID)
-	defer end()
-	reply, err := client.Query(ctx, &clusterpb.QueryRequest{Traffic: q})
-	if err != nil {
-		return nil, fmt.Errorf("query %s: %w", nodeOf(serverID), err)
 	}
 	if reply.Traffic != nil && q.GetRequests() != nil && reply.Traffic.GetRequests() == nil {
 		return nil, errors.ErrUnsupported // the node ignored a field that it does not know

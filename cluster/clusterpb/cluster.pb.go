@@ -789,8 +789,12 @@ type ProbeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in NodeInfo. This is how a recovered cluster tells its former members.
 	RecoveryNotices []*RecoveryNotice `protobuf:"bytes,70,rep,name=recovery_notices,json=recoveryNotices,proto3" json:"recovery_notices,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// From the leader only: server ids to which the node is to connect before it responds.
+	Survey []string `protobuf:"bytes,90,rep,name=survey,proto3" json:"survey,omitempty"`
+	// From the leader only. Absent if there has been no handover to remember.
+	Handovers     *HandoverHistory `protobuf:"bytes,91,opt,name=handovers,proto3" json:"handovers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProbeRequest) Reset() {
@@ -830,6 +834,100 @@ func (x *ProbeRequest) GetRecoveryNotices() []*RecoveryNotice {
 	return nil
 }
 
+func (x *ProbeRequest) GetSurvey() []string {
+	if x != nil {
+		return x.Survey
+	}
+	return nil
+}
+
+func (x *ProbeRequest) GetHandovers() *HandoverHistory {
+	if x != nil {
+		return x.Handovers
+	}
+	return nil
+}
+
+// HandoverHistory is what a leader must know about the handovers of its predecessors.
+type HandoverHistory struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The sender's term, and a number that increases with each change. Together they order messages.
+	Term     uint64 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
+	Revision uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	// The last term whose leader an operator has chosen.
+	ChosenTerm uint64 `protobuf:"varint,3,opt,name=chosen_term,json=chosenTerm,proto3" json:"chosen_term,omitempty"`
+	// The number of recent handovers to a better placed voter, and nanoseconds since the last one.
+	Count         uint32 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
+	Age           int64  `protobuf:"varint,5,opt,name=age,proto3" json:"age,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HandoverHistory) Reset() {
+	*x = HandoverHistory{}
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HandoverHistory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HandoverHistory) ProtoMessage() {}
+
+func (x *HandoverHistory) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HandoverHistory.ProtoReflect.Descriptor instead.
+func (*HandoverHistory) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *HandoverHistory) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *HandoverHistory) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *HandoverHistory) GetChosenTerm() uint64 {
+	if x != nil {
+		return x.ChosenTerm
+	}
+	return 0
+}
+
+func (x *HandoverHistory) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *HandoverHistory) GetAge() int64 {
+	if x != nil {
+		return x.Age
+	}
+	return 0
+}
+
 // RecoveryNotice describes a recovery to the nodes that took no part in it.
 type RecoveryNotice struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -851,7 +949,7 @@ type RecoveryNotice struct {
 
 func (x *RecoveryNotice) Reset() {
 	*x = RecoveryNotice{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[10]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +961,7 @@ func (x *RecoveryNotice) String() string {
 func (*RecoveryNotice) ProtoMessage() {}
 
 func (x *RecoveryNotice) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[10]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +974,7 @@ func (x *RecoveryNotice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryNotice.ProtoReflect.Descriptor instead.
 func (*RecoveryNotice) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{10}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RecoveryNotice) GetId() string {
@@ -944,7 +1042,7 @@ type QuorumSpan struct {
 
 func (x *QuorumSpan) Reset() {
 	*x = QuorumSpan{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[11]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -956,7 +1054,7 @@ func (x *QuorumSpan) String() string {
 func (*QuorumSpan) ProtoMessage() {}
 
 func (x *QuorumSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[11]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -969,7 +1067,7 @@ func (x *QuorumSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumSpan.ProtoReflect.Descriptor instead.
 func (*QuorumSpan) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{11}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *QuorumSpan) GetAge() int64 {
@@ -1015,7 +1113,7 @@ type RecoveryRecords struct {
 
 func (x *RecoveryRecords) Reset() {
 	*x = RecoveryRecords{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[12]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1027,7 +1125,7 @@ func (x *RecoveryRecords) String() string {
 func (*RecoveryRecords) ProtoMessage() {}
 
 func (x *RecoveryRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[12]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1040,7 +1138,7 @@ func (x *RecoveryRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryRecords.ProtoReflect.Descriptor instead.
 func (*RecoveryRecords) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{12}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RecoveryRecords) GetPerformed() []*RecoveryRecords_Performed {
@@ -1141,15 +1239,17 @@ type NodeInfo struct {
 	// The clusters that an empty node is sure to be foreign. Absent in older versions.
 	ForeignClusters []string `protobuf:"bytes,82,rep,name=foreign_clusters,json=foreignClusters,proto3" json:"foreign_clusters,omitempty"`
 	// See Config.Region and Config.PreferLeader.
-	Region        string `protobuf:"bytes,90,opt,name=region,proto3" json:"region,omitempty"`
-	PreferLeader  bool   `protobuf:"varint,91,opt,name=prefer_leader,json=preferLeader,proto3" json:"prefer_leader,omitempty"`
+	Region       string `protobuf:"bytes,90,opt,name=region,proto3" json:"region,omitempty"`
+	PreferLeader bool   `protobuf:"varint,91,opt,name=prefer_leader,json=preferLeader,proto3" json:"prefer_leader,omitempty"`
+	// The servers of ProbeRequest.survey that have responded to it and take part in Raft.
+	Reached       []string `protobuf:"bytes,92,rep,name=reached,proto3" json:"reached,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[13]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1161,7 +1261,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[13]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1174,7 +1274,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{13}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *NodeInfo) GetServerId() string {
@@ -1485,6 +1585,13 @@ func (x *NodeInfo) GetPreferLeader() bool {
 	return false
 }
 
+func (x *NodeInfo) GetReached() []string {
+	if x != nil {
+		return x.Reached
+	}
+	return nil
+}
+
 // Condition is a node's contribution to the list of problems.
 type Condition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1502,7 +1609,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[14]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1514,7 +1621,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[14]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1527,7 +1634,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{14}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Condition) GetFindings() []*Finding {
@@ -1573,7 +1680,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[15]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1585,7 +1692,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[15]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1598,7 +1705,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{15}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Finding) GetCode() string {
@@ -1645,7 +1752,7 @@ type PromiseRequest struct {
 
 func (x *PromiseRequest) Reset() {
 	*x = PromiseRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[16]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1657,7 +1764,7 @@ func (x *PromiseRequest) String() string {
 func (*PromiseRequest) ProtoMessage() {}
 
 func (x *PromiseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[16]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1670,7 +1777,7 @@ func (x *PromiseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromiseRequest.ProtoReflect.Descriptor instead.
 func (*PromiseRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{16}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PromiseRequest) GetPromise() *Promise {
@@ -1691,7 +1798,7 @@ type PromiseReply struct {
 
 func (x *PromiseReply) Reset() {
 	*x = PromiseReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[17]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1703,7 +1810,7 @@ func (x *PromiseReply) String() string {
 func (*PromiseReply) ProtoMessage() {}
 
 func (x *PromiseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[17]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1716,7 +1823,7 @@ func (x *PromiseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromiseReply.ProtoReflect.Descriptor instead.
 func (*PromiseReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{17}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PromiseReply) GetGranted() bool {
@@ -1754,7 +1861,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[18]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1766,7 +1873,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[18]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1779,7 +1886,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{18}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *JoinRequest) GetServerId() string {
@@ -1819,7 +1926,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[19]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +1938,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[19]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +1951,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{19}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RemoveRequest) GetNodeId() string {
@@ -1864,7 +1971,7 @@ type TransferRequest struct {
 
 func (x *TransferRequest) Reset() {
 	*x = TransferRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[20]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1876,7 +1983,7 @@ func (x *TransferRequest) String() string {
 func (*TransferRequest) ProtoMessage() {}
 
 func (x *TransferRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[20]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1889,7 +1996,7 @@ func (x *TransferRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRequest.ProtoReflect.Descriptor instead.
 func (*TransferRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{20}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TransferRequest) GetNodeId() string {
@@ -1910,7 +2017,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[21]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1922,7 +2029,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[21]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1935,7 +2042,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DrainRequest) GetOn() bool {
@@ -1961,7 +2068,7 @@ type VoteRequest struct {
 
 func (x *VoteRequest) Reset() {
 	*x = VoteRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[22]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1973,7 +2080,7 @@ func (x *VoteRequest) String() string {
 func (*VoteRequest) ProtoMessage() {}
 
 func (x *VoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[22]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1986,7 +2093,7 @@ func (x *VoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRequest.ProtoReflect.Descriptor instead.
 func (*VoteRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *VoteRequest) GetWilling() bool {
@@ -2006,7 +2113,7 @@ type FinalizeRequest struct {
 
 func (x *FinalizeRequest) Reset() {
 	*x = FinalizeRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[23]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2018,7 +2125,7 @@ func (x *FinalizeRequest) String() string {
 func (*FinalizeRequest) ProtoMessage() {}
 
 func (x *FinalizeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[23]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2031,7 +2138,7 @@ func (x *FinalizeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FinalizeRequest) GetBy() string {
@@ -2052,7 +2159,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[24]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2064,7 +2171,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[24]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2077,7 +2184,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Outcome) GetCode() string {
@@ -2104,7 +2211,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[25]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2116,7 +2223,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[25]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2129,7 +2236,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ProposeRequest) GetCommand() []byte {
@@ -2149,7 +2256,7 @@ type ProposeReply struct {
 
 func (x *ProposeReply) Reset() {
 	*x = ProposeReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[26]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2161,7 +2268,7 @@ func (x *ProposeReply) String() string {
 func (*ProposeReply) ProtoMessage() {}
 
 func (x *ProposeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[26]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2174,7 +2281,7 @@ func (x *ProposeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeReply.ProtoReflect.Descriptor instead.
 func (*ProposeReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ProposeReply) GetResult() *fsmpb.Result {
@@ -2201,7 +2308,7 @@ type ProposeManyRequest struct {
 
 func (x *ProposeManyRequest) Reset() {
 	*x = ProposeManyRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2320,7 @@ func (x *ProposeManyRequest) String() string {
 func (*ProposeManyRequest) ProtoMessage() {}
 
 func (x *ProposeManyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2333,7 @@ func (x *ProposeManyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeManyRequest.ProtoReflect.Descriptor instead.
 func (*ProposeManyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ProposeManyRequest) GetCommands() [][]byte {
@@ -2246,7 +2353,7 @@ type ProposeManyReply struct {
 
 func (x *ProposeManyReply) Reset() {
 	*x = ProposeManyReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2258,7 +2365,7 @@ func (x *ProposeManyReply) String() string {
 func (*ProposeManyReply) ProtoMessage() {}
 
 func (x *ProposeManyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2271,7 +2378,7 @@ func (x *ProposeManyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeManyReply.ProtoReflect.Descriptor instead.
 func (*ProposeManyReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ProposeManyReply) GetReplies() []*ProposeReply {
@@ -2289,7 +2396,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2301,7 +2408,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2314,7 +2421,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 type ReadIndexReply struct {
@@ -2327,7 +2434,7 @@ type ReadIndexReply struct {
 
 func (x *ReadIndexReply) Reset() {
 	*x = ReadIndexReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2339,7 +2446,7 @@ func (x *ReadIndexReply) String() string {
 func (*ReadIndexReply) ProtoMessage() {}
 
 func (x *ReadIndexReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2352,7 +2459,7 @@ func (x *ReadIndexReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexReply.ProtoReflect.Descriptor instead.
 func (*ReadIndexReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReadIndexReply) GetIndex() uint64 {
@@ -2377,7 +2484,7 @@ type ConfirmRequest struct {
 
 func (x *ConfirmRequest) Reset() {
 	*x = ConfirmRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2389,7 +2496,7 @@ func (x *ConfirmRequest) String() string {
 func (*ConfirmRequest) ProtoMessage() {}
 
 func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2402,7 +2509,7 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 type ConfirmReply struct {
@@ -2415,7 +2522,7 @@ type ConfirmReply struct {
 
 func (x *ConfirmReply) Reset() {
 	*x = ConfirmReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2427,7 +2534,7 @@ func (x *ConfirmReply) String() string {
 func (*ConfirmReply) ProtoMessage() {}
 
 func (x *ConfirmReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2440,7 +2547,7 @@ func (x *ConfirmReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmReply.ProtoReflect.Descriptor instead.
 func (*ConfirmReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ConfirmReply) GetServerId() string {
@@ -2461,14 +2568,18 @@ type QueryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Query *fsmpb.Query           `protobuf:"bytes,1,opt,name=query,proto3" json:"query,omitempty"`
 	// Set instead of query.
-	Traffic       *trafficpb.Query `protobuf:"bytes,2,opt,name=traffic,proto3" json:"traffic,omitempty"`
+	Traffic *trafficpb.Query `protobuf:"bytes,2,opt,name=traffic,proto3" json:"traffic,omitempty"`
+	// Set instead of both: a request to pass on, and the server id of its recipient. Older versions
+	// see an empty query.
+	Relay         *QueryRequest `protobuf:"bytes,3,opt,name=relay,proto3" json:"relay,omitempty"`
+	RelayTo       string        `protobuf:"bytes,4,opt,name=relay_to,json=relayTo,proto3" json:"relay_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QueryRequest) Reset() {
 	*x = QueryRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2480,7 +2591,7 @@ func (x *QueryRequest) String() string {
 func (*QueryRequest) ProtoMessage() {}
 
 func (x *QueryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2493,7 +2604,7 @@ func (x *QueryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryRequest.ProtoReflect.Descriptor instead.
 func (*QueryRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *QueryRequest) GetQuery() *fsmpb.Query {
@@ -2510,18 +2621,34 @@ func (x *QueryRequest) GetTraffic() *trafficpb.Query {
 	return nil
 }
 
+func (x *QueryRequest) GetRelay() *QueryRequest {
+	if x != nil {
+		return x.Relay
+	}
+	return nil
+}
+
+func (x *QueryRequest) GetRelayTo() string {
+	if x != nil {
+		return x.RelayTo
+	}
+	return ""
+}
+
 type QueryReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Answer        *fsmpb.Answer          `protobuf:"bytes,1,opt,name=answer,proto3" json:"answer,omitempty"`
-	Outcome       *Outcome               `protobuf:"bytes,2,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	Traffic       *trafficpb.Answer      `protobuf:"bytes,3,opt,name=traffic,proto3" json:"traffic,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Answer  *fsmpb.Answer          `protobuf:"bytes,1,opt,name=answer,proto3" json:"answer,omitempty"`
+	Outcome *Outcome               `protobuf:"bytes,2,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	Traffic *trafficpb.Answer      `protobuf:"bytes,3,opt,name=traffic,proto3" json:"traffic,omitempty"`
+	// The reply to QueryRequest.relay; absent if its recipient was not reached.
+	Relayed       *QueryReply `protobuf:"bytes,4,opt,name=relayed,proto3" json:"relayed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QueryReply) Reset() {
 	*x = QueryReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[34]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2533,7 +2660,7 @@ func (x *QueryReply) String() string {
 func (*QueryReply) ProtoMessage() {}
 
 func (x *QueryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[34]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2546,7 +2673,7 @@ func (x *QueryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryReply.ProtoReflect.Descriptor instead.
 func (*QueryReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *QueryReply) GetAnswer() *fsmpb.Answer {
@@ -2570,6 +2697,13 @@ func (x *QueryReply) GetTraffic() *trafficpb.Answer {
 	return nil
 }
 
+func (x *QueryReply) GetRelayed() *QueryReply {
+	if x != nil {
+		return x.Relayed
+	}
+	return nil
+}
+
 type RecoveryRecords_Performed struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Notice *RecoveryNotice        `protobuf:"bytes,1,opt,name=notice,proto3" json:"notice,omitempty"`
@@ -2583,7 +2717,7 @@ type RecoveryRecords_Performed struct {
 
 func (x *RecoveryRecords_Performed) Reset() {
 	*x = RecoveryRecords_Performed{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2595,7 +2729,7 @@ func (x *RecoveryRecords_Performed) String() string {
 func (*RecoveryRecords_Performed) ProtoMessage() {}
 
 func (x *RecoveryRecords_Performed) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2608,7 +2742,7 @@ func (x *RecoveryRecords_Performed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryRecords_Performed.ProtoReflect.Descriptor instead.
 func (*RecoveryRecords_Performed) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{12, 0}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{13, 0}
 }
 
 func (x *RecoveryRecords_Performed) GetNotice() *RecoveryNotice {
@@ -2709,9 +2843,18 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\fFetchRequest\x12\x16\n" +
 	"\x06sha256\x18\x01 \x01(\fR\x06sha256\"\x1b\n" +
 	"\x05Chunk\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"Y\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\xb0\x01\n" +
 	"\fProbeRequest\x12I\n" +
-	"\x10recovery_notices\x18F \x03(\v2\x1e.ecp.cluster.v1.RecoveryNoticeR\x0frecoveryNotices\"\xcc\x01\n" +
+	"\x10recovery_notices\x18F \x03(\v2\x1e.ecp.cluster.v1.RecoveryNoticeR\x0frecoveryNotices\x12\x16\n" +
+	"\x06survey\x18Z \x03(\tR\x06survey\x12=\n" +
+	"\thandovers\x18[ \x01(\v2\x1f.ecp.cluster.v1.HandoverHistoryR\thandovers\"\x8a\x01\n" +
+	"\x0fHandoverHistory\x12\x12\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x1f\n" +
+	"\vchosen_term\x18\x03 \x01(\x04R\n" +
+	"chosenTerm\x12\x14\n" +
+	"\x05count\x18\x04 \x01(\rR\x05count\x12\x10\n" +
+	"\x03age\x18\x05 \x01(\x03R\x03age\"\xcc\x01\n" +
 	"\x0eRecoveryNotice\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -2736,7 +2879,7 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\tPerformed\x126\n" +
 	"\x06notice\x18\x01 \x01(\v2\x1e.ecp.cluster.v1.RecoveryNoticeR\x06notice\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12)\n" +
-	"\x10former_addresses\x18\x03 \x03(\tR\x0fformerAddresses\"\xa6\v\n" +
+	"\x10former_addresses\x18\x03 \x03(\tR\x0fformerAddresses\"\xc0\v\n" +
 	"\bNodeInfo\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x1d\n" +
 	"\n" +
@@ -2790,7 +2933,8 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\x05nodes\x18Q \x03(\tR\x05nodes\x12)\n" +
 	"\x10foreign_clusters\x18R \x03(\tR\x0fforeignClusters\x12\x16\n" +
 	"\x06region\x18Z \x01(\tR\x06region\x12#\n" +
-	"\rprefer_leader\x18[ \x01(\bR\fpreferLeader\"\xe1\x01\n" +
+	"\rprefer_leader\x18[ \x01(\bR\fpreferLeader\x12\x18\n" +
+	"\areached\x18\\ \x03(\tR\areached\"\xe1\x01\n" +
 	"\tCondition\x123\n" +
 	"\bfindings\x18\x01 \x03(\v2\x17.ecp.cluster.v1.FindingR\bfindings\x12\x1d\n" +
 	"\n" +
@@ -2845,15 +2989,18 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\x0eConfirmRequest\"?\n" +
 	"\fConfirmReply\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"h\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"\xb7\x01\n" +
 	"\fQueryRequest\x12'\n" +
 	"\x05query\x18\x01 \x01(\v2\x11.ecp.fsm.v1.QueryR\x05query\x12/\n" +
-	"\atraffic\x18\x02 \x01(\v2\x15.ecp.traffic.v1.QueryR\atraffic\"\x9d\x01\n" +
+	"\atraffic\x18\x02 \x01(\v2\x15.ecp.traffic.v1.QueryR\atraffic\x122\n" +
+	"\x05relay\x18\x03 \x01(\v2\x1c.ecp.cluster.v1.QueryRequestR\x05relay\x12\x19\n" +
+	"\brelay_to\x18\x04 \x01(\tR\arelayTo\"\xd3\x01\n" +
 	"\n" +
 	"QueryReply\x12*\n" +
 	"\x06answer\x18\x01 \x01(\v2\x12.ecp.fsm.v1.AnswerR\x06answer\x121\n" +
 	"\aoutcome\x18\x02 \x01(\v2\x17.ecp.cluster.v1.OutcomeR\aoutcome\x120\n" +
-	"\atraffic\x18\x03 \x01(\v2\x16.ecp.traffic.v1.AnswerR\atraffic2\x98\b\n" +
+	"\atraffic\x18\x03 \x01(\v2\x16.ecp.traffic.v1.AnswerR\atraffic\x124\n" +
+	"\arelayed\x18\x04 \x01(\v2\x1a.ecp.cluster.v1.QueryReplyR\arelayed2\x98\b\n" +
 	"\x04Peer\x12?\n" +
 	"\x05Probe\x12\x1c.ecp.cluster.v1.ProbeRequest\x1a\x18.ecp.cluster.v1.NodeInfo\x12G\n" +
 	"\aPromise\x12\x1e.ecp.cluster.v1.PromiseRequest\x1a\x1c.ecp.cluster.v1.PromiseReply\x12<\n" +
@@ -2884,7 +3031,7 @@ func file_cluster_clusterpb_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_clusterpb_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_cluster_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_cluster_clusterpb_cluster_proto_goTypes = []any{
 	(Hello_Kind)(0),                   // 0: ecp.cluster.v1.Hello.Kind
 	(*Hello)(nil),                     // 1: ecp.cluster.v1.Hello
@@ -2897,102 +3044,106 @@ var file_cluster_clusterpb_cluster_proto_goTypes = []any{
 	(*FetchRequest)(nil),              // 8: ecp.cluster.v1.FetchRequest
 	(*Chunk)(nil),                     // 9: ecp.cluster.v1.Chunk
 	(*ProbeRequest)(nil),              // 10: ecp.cluster.v1.ProbeRequest
-	(*RecoveryNotice)(nil),            // 11: ecp.cluster.v1.RecoveryNotice
-	(*QuorumSpan)(nil),                // 12: ecp.cluster.v1.QuorumSpan
-	(*RecoveryRecords)(nil),           // 13: ecp.cluster.v1.RecoveryRecords
-	(*NodeInfo)(nil),                  // 14: ecp.cluster.v1.NodeInfo
-	(*Condition)(nil),                 // 15: ecp.cluster.v1.Condition
-	(*Finding)(nil),                   // 16: ecp.cluster.v1.Finding
-	(*PromiseRequest)(nil),            // 17: ecp.cluster.v1.PromiseRequest
-	(*PromiseReply)(nil),              // 18: ecp.cluster.v1.PromiseReply
-	(*JoinRequest)(nil),               // 19: ecp.cluster.v1.JoinRequest
-	(*RemoveRequest)(nil),             // 20: ecp.cluster.v1.RemoveRequest
-	(*TransferRequest)(nil),           // 21: ecp.cluster.v1.TransferRequest
-	(*DrainRequest)(nil),              // 22: ecp.cluster.v1.DrainRequest
-	(*VoteRequest)(nil),               // 23: ecp.cluster.v1.VoteRequest
-	(*FinalizeRequest)(nil),           // 24: ecp.cluster.v1.FinalizeRequest
-	(*Outcome)(nil),                   // 25: ecp.cluster.v1.Outcome
-	(*ProposeRequest)(nil),            // 26: ecp.cluster.v1.ProposeRequest
-	(*ProposeReply)(nil),              // 27: ecp.cluster.v1.ProposeReply
-	(*ProposeManyRequest)(nil),        // 28: ecp.cluster.v1.ProposeManyRequest
-	(*ProposeManyReply)(nil),          // 29: ecp.cluster.v1.ProposeManyReply
-	(*ReadIndexRequest)(nil),          // 30: ecp.cluster.v1.ReadIndexRequest
-	(*ReadIndexReply)(nil),            // 31: ecp.cluster.v1.ReadIndexReply
-	(*ConfirmRequest)(nil),            // 32: ecp.cluster.v1.ConfirmRequest
-	(*ConfirmReply)(nil),              // 33: ecp.cluster.v1.ConfirmReply
-	(*QueryRequest)(nil),              // 34: ecp.cluster.v1.QueryRequest
-	(*QueryReply)(nil),                // 35: ecp.cluster.v1.QueryReply
-	(*RecoveryRecords_Performed)(nil), // 36: ecp.cluster.v1.RecoveryRecords.Performed
-	(*fsmpb.BackupReport)(nil),        // 37: ecp.fsm.v1.BackupReport
-	(*fsmpb.ArchiveReport)(nil),       // 38: ecp.fsm.v1.ArchiveReport
-	(*fsmpb.Result)(nil),              // 39: ecp.fsm.v1.Result
-	(*fsmpb.Query)(nil),               // 40: ecp.fsm.v1.Query
-	(*trafficpb.Query)(nil),           // 41: ecp.traffic.v1.Query
-	(*fsmpb.Answer)(nil),              // 42: ecp.fsm.v1.Answer
-	(*trafficpb.Answer)(nil),          // 43: ecp.traffic.v1.Answer
+	(*HandoverHistory)(nil),           // 11: ecp.cluster.v1.HandoverHistory
+	(*RecoveryNotice)(nil),            // 12: ecp.cluster.v1.RecoveryNotice
+	(*QuorumSpan)(nil),                // 13: ecp.cluster.v1.QuorumSpan
+	(*RecoveryRecords)(nil),           // 14: ecp.cluster.v1.RecoveryRecords
+	(*NodeInfo)(nil),                  // 15: ecp.cluster.v1.NodeInfo
+	(*Condition)(nil),                 // 16: ecp.cluster.v1.Condition
+	(*Finding)(nil),                   // 17: ecp.cluster.v1.Finding
+	(*PromiseRequest)(nil),            // 18: ecp.cluster.v1.PromiseRequest
+	(*PromiseReply)(nil),              // 19: ecp.cluster.v1.PromiseReply
+	(*JoinRequest)(nil),               // 20: ecp.cluster.v1.JoinRequest
+	(*RemoveRequest)(nil),             // 21: ecp.cluster.v1.RemoveRequest
+	(*TransferRequest)(nil),           // 22: ecp.cluster.v1.TransferRequest
+	(*DrainRequest)(nil),              // 23: ecp.cluster.v1.DrainRequest
+	(*VoteRequest)(nil),               // 24: ecp.cluster.v1.VoteRequest
+	(*FinalizeRequest)(nil),           // 25: ecp.cluster.v1.FinalizeRequest
+	(*Outcome)(nil),                   // 26: ecp.cluster.v1.Outcome
+	(*ProposeRequest)(nil),            // 27: ecp.cluster.v1.ProposeRequest
+	(*ProposeReply)(nil),              // 28: ecp.cluster.v1.ProposeReply
+	(*ProposeManyRequest)(nil),        // 29: ecp.cluster.v1.ProposeManyRequest
+	(*ProposeManyReply)(nil),          // 30: ecp.cluster.v1.ProposeManyReply
+	(*ReadIndexRequest)(nil),          // 31: ecp.cluster.v1.ReadIndexRequest
+	(*ReadIndexReply)(nil),            // 32: ecp.cluster.v1.ReadIndexReply
+	(*ConfirmRequest)(nil),            // 33: ecp.cluster.v1.ConfirmRequest
+	(*ConfirmReply)(nil),              // 34: ecp.cluster.v1.ConfirmReply
+	(*QueryRequest)(nil),              // 35: ecp.cluster.v1.QueryRequest
+	(*QueryReply)(nil),                // 36: ecp.cluster.v1.QueryReply
+	(*RecoveryRecords_Performed)(nil), // 37: ecp.cluster.v1.RecoveryRecords.Performed
+	(*fsmpb.BackupReport)(nil),        // 38: ecp.fsm.v1.BackupReport
+	(*fsmpb.ArchiveReport)(nil),       // 39: ecp.fsm.v1.ArchiveReport
+	(*fsmpb.Result)(nil),              // 40: ecp.fsm.v1.Result
+	(*fsmpb.Query)(nil),               // 41: ecp.fsm.v1.Query
+	(*trafficpb.Query)(nil),           // 42: ecp.traffic.v1.Query
+	(*fsmpb.Answer)(nil),              // 43: ecp.fsm.v1.Answer
+	(*trafficpb.Answer)(nil),          // 44: ecp.traffic.v1.Answer
 }
 var file_cluster_clusterpb_cluster_proto_depIdxs = []int32{
 	0,  // 0: ecp.cluster.v1.Hello.kind:type_name -> ecp.cluster.v1.Hello.Kind
 	5,  // 1: ecp.cluster.v1.Identity.promise:type_name -> ecp.cluster.v1.Promise
 	6,  // 2: ecp.cluster.v1.Promise.members:type_name -> ecp.cluster.v1.Seed
-	11, // 3: ecp.cluster.v1.ProbeRequest.recovery_notices:type_name -> ecp.cluster.v1.RecoveryNotice
-	36, // 4: ecp.cluster.v1.RecoveryRecords.performed:type_name -> ecp.cluster.v1.RecoveryRecords.Performed
-	11, // 5: ecp.cluster.v1.RecoveryRecords.fences:type_name -> ecp.cluster.v1.RecoveryNotice
-	5,  // 6: ecp.cluster.v1.NodeInfo.promise:type_name -> ecp.cluster.v1.Promise
-	37, // 7: ecp.cluster.v1.NodeInfo.backup:type_name -> ecp.fsm.v1.BackupReport
-	38, // 8: ecp.cluster.v1.NodeInfo.archive:type_name -> ecp.fsm.v1.ArchiveReport
-	11, // 9: ecp.cluster.v1.NodeInfo.recovery_notices:type_name -> ecp.cluster.v1.RecoveryNotice
-	12, // 10: ecp.cluster.v1.NodeInfo.quorum_span:type_name -> ecp.cluster.v1.QuorumSpan
-	15, // 11: ecp.cluster.v1.NodeInfo.condition:type_name -> ecp.cluster.v1.Condition
-	16, // 12: ecp.cluster.v1.Condition.findings:type_name -> ecp.cluster.v1.Finding
-	16, // 13: ecp.cluster.v1.Condition.proxy_findings:type_name -> ecp.cluster.v1.Finding
-	5,  // 14: ecp.cluster.v1.PromiseRequest.promise:type_name -> ecp.cluster.v1.Promise
-	14, // 15: ecp.cluster.v1.PromiseReply.info:type_name -> ecp.cluster.v1.NodeInfo
-	39, // 16: ecp.cluster.v1.ProposeReply.result:type_name -> ecp.fsm.v1.Result
-	25, // 17: ecp.cluster.v1.ProposeReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	27, // 18: ecp.cluster.v1.ProposeManyReply.replies:type_name -> ecp.cluster.v1.ProposeReply
-	25, // 19: ecp.cluster.v1.ReadIndexReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	40, // 20: ecp.cluster.v1.QueryRequest.query:type_name -> ecp.fsm.v1.Query
-	41, // 21: ecp.cluster.v1.QueryRequest.traffic:type_name -> ecp.traffic.v1.Query
-	42, // 22: ecp.cluster.v1.QueryReply.answer:type_name -> ecp.fsm.v1.Answer
-	25, // 23: ecp.cluster.v1.QueryReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	43, // 24: ecp.cluster.v1.QueryReply.traffic:type_name -> ecp.traffic.v1.Answer
-	11, // 25: ecp.cluster.v1.RecoveryRecords.Performed.notice:type_name -> ecp.cluster.v1.RecoveryNotice
-	10, // 26: ecp.cluster.v1.Peer.Probe:input_type -> ecp.cluster.v1.ProbeRequest
-	17, // 27: ecp.cluster.v1.Peer.Promise:input_type -> ecp.cluster.v1.PromiseRequest
-	19, // 28: ecp.cluster.v1.Peer.Join:input_type -> ecp.cluster.v1.JoinRequest
-	20, // 29: ecp.cluster.v1.Peer.Remove:input_type -> ecp.cluster.v1.RemoveRequest
-	21, // 30: ecp.cluster.v1.Peer.Transfer:input_type -> ecp.cluster.v1.TransferRequest
-	26, // 31: ecp.cluster.v1.Peer.Propose:input_type -> ecp.cluster.v1.ProposeRequest
-	28, // 32: ecp.cluster.v1.Peer.ProposeMany:input_type -> ecp.cluster.v1.ProposeManyRequest
-	30, // 33: ecp.cluster.v1.Peer.ReadIndex:input_type -> ecp.cluster.v1.ReadIndexRequest
-	32, // 34: ecp.cluster.v1.Peer.Confirm:input_type -> ecp.cluster.v1.ConfirmRequest
-	34, // 35: ecp.cluster.v1.Peer.Query:input_type -> ecp.cluster.v1.QueryRequest
-	24, // 36: ecp.cluster.v1.Peer.Finalize:input_type -> ecp.cluster.v1.FinalizeRequest
-	22, // 37: ecp.cluster.v1.Peer.Drain:input_type -> ecp.cluster.v1.DrainRequest
-	23, // 38: ecp.cluster.v1.Peer.Vote:input_type -> ecp.cluster.v1.VoteRequest
-	7,  // 39: ecp.cluster.v1.Peer.Stage:input_type -> ecp.cluster.v1.StageRequest
-	8,  // 40: ecp.cluster.v1.Peer.Fetch:input_type -> ecp.cluster.v1.FetchRequest
-	14, // 41: ecp.cluster.v1.Peer.Probe:output_type -> ecp.cluster.v1.NodeInfo
-	18, // 42: ecp.cluster.v1.Peer.Promise:output_type -> ecp.cluster.v1.PromiseReply
-	25, // 43: ecp.cluster.v1.Peer.Join:output_type -> ecp.cluster.v1.Outcome
-	25, // 44: ecp.cluster.v1.Peer.Remove:output_type -> ecp.cluster.v1.Outcome
-	25, // 45: ecp.cluster.v1.Peer.Transfer:output_type -> ecp.cluster.v1.Outcome
-	27, // 46: ecp.cluster.v1.Peer.Propose:output_type -> ecp.cluster.v1.ProposeReply
-	29, // 47: ecp.cluster.v1.Peer.ProposeMany:output_type -> ecp.cluster.v1.ProposeManyReply
-	31, // 48: ecp.cluster.v1.Peer.ReadIndex:output_type -> ecp.cluster.v1.ReadIndexReply
-	33, // 49: ecp.cluster.v1.Peer.Confirm:output_type -> ecp.cluster.v1.ConfirmReply
-	35, // 50: ecp.cluster.v1.Peer.Query:output_type -> ecp.cluster.v1.QueryReply
-	27, // 51: ecp.cluster.v1.Peer.Finalize:output_type -> ecp.cluster.v1.ProposeReply
-	25, // 52: ecp.cluster.v1.Peer.Drain:output_type -> ecp.cluster.v1.Outcome
-	25, // 53: ecp.cluster.v1.Peer.Vote:output_type -> ecp.cluster.v1.Outcome
-	25, // 54: ecp.cluster.v1.Peer.Stage:output_type -> ecp.cluster.v1.Outcome
-	9,  // 55: ecp.cluster.v1.Peer.Fetch:output_type -> ecp.cluster.v1.Chunk
-	41, // [41:56] is the sub-list for method output_type
-	26, // [26:41] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	12, // 3: ecp.cluster.v1.ProbeRequest.recovery_notices:type_name -> ecp.cluster.v1.RecoveryNotice
+	11, // 4: ecp.cluster.v1.ProbeRequest.handovers:type_name -> ecp.cluster.v1.HandoverHistory
+	37, // 5: ecp.cluster.v1.RecoveryRecords.performed:type_name -> ecp.cluster.v1.RecoveryRecords.Performed
+	12, // 6: ecp.cluster.v1.RecoveryRecords.fences:type_name -> ecp.cluster.v1.RecoveryNotice
+	5,  // 7: ecp.cluster.v1.NodeInfo.promise:type_name -> ecp.cluster.v1.Promise
+	38, // 8: ecp.cluster.v1.NodeInfo.backup:type_name -> ecp.fsm.v1.BackupReport
+	39, // 9: ecp.cluster.v1.NodeInfo.archive:type_name -> ecp.fsm.v1.ArchiveReport
+	12, // 10: ecp.cluster.v1.NodeInfo.recovery_notices:type_name -> ecp.cluster.v1.RecoveryNotice
+	13, // 11: ecp.cluster.v1.NodeInfo.quorum_span:type_name -> ecp.cluster.v1.QuorumSpan
+	16, // 12: ecp.cluster.v1.NodeInfo.condition:type_name -> ecp.cluster.v1.Condition
+	17, // 13: ecp.cluster.v1.Condition.findings:type_name -> ecp.cluster.v1.Finding
+	17, // 14: ecp.cluster.v1.Condition.proxy_findings:type_name -> ecp.cluster.v1.Finding
+	5,  // 15: ecp.cluster.v1.PromiseRequest.promise:type_name -> ecp.cluster.v1.Promise
+	15, // 16: ecp.cluster.v1.PromiseReply.info:type_name -> ecp.cluster.v1.NodeInfo
+	40, // 17: ecp.cluster.v1.ProposeReply.result:type_name -> ecp.fsm.v1.Result
+	26, // 18: ecp.cluster.v1.ProposeReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	28, // 19: ecp.cluster.v1.ProposeManyReply.replies:type_name -> ecp.cluster.v1.ProposeReply
+	26, // 20: ecp.cluster.v1.ReadIndexReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	41, // 21: ecp.cluster.v1.QueryRequest.query:type_name -> ecp.fsm.v1.Query
+	42, // 22: ecp.cluster.v1.QueryRequest.traffic:type_name -> ecp.traffic.v1.Query
+	35, // 23: ecp.cluster.v1.QueryRequest.relay:type_name -> ecp.cluster.v1.QueryRequest
+	43, // 24: ecp.cluster.v1.QueryReply.answer:type_name -> ecp.fsm.v1.Answer
+	26, // 25: ecp.cluster.v1.QueryReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	44, // 26: ecp.cluster.v1.QueryReply.traffic:type_name -> ecp.traffic.v1.Answer
+	36, // 27: ecp.cluster.v1.QueryReply.relayed:type_name -> ecp.cluster.v1.QueryReply
+	12, // 28: ecp.cluster.v1.RecoveryRecords.Performed.notice:type_name -> ecp.cluster.v1.RecoveryNotice
+	10, // 29: ecp.cluster.v1.Peer.Probe:input_type -> ecp.cluster.v1.ProbeRequest
+	18, // 30: ecp.cluster.v1.Peer.Promise:input_type -> ecp.cluster.v1.PromiseRequest
+	20, // 31: ecp.cluster.v1.Peer.Join:input_type -> ecp.cluster.v1.JoinRequest
+	21, // 32: ecp.cluster.v1.Peer.Remove:input_type -> ecp.cluster.v1.RemoveRequest
+	22, // 33: ecp.cluster.v1.Peer.Transfer:input_type -> ecp.cluster.v1.TransferRequest
+	27, // 34: ecp.cluster.v1.Peer.Propose:input_type -> ecp.cluster.v1.ProposeRequest
+	29, // 35: ecp.cluster.v1.Peer.ProposeMany:input_type -> ecp.cluster.v1.ProposeManyRequest
+	31, // 36: ecp.cluster.v1.Peer.ReadIndex:input_type -> ecp.cluster.v1.ReadIndexRequest
+	33, // 37: ecp.cluster.v1.Peer.Confirm:input_type -> ecp.cluster.v1.ConfirmRequest
+	35, // 38: ecp.cluster.v1.Peer.Query:input_type -> ecp.cluster.v1.QueryRequest
+	25, // 39: ecp.cluster.v1.Peer.Finalize:input_type -> ecp.cluster.v1.FinalizeRequest
+	23, // 40: ecp.cluster.v1.Peer.Drain:input_type -> ecp.cluster.v1.DrainRequest
+	24, // 41: ecp.cluster.v1.Peer.Vote:input_type -> ecp.cluster.v1.VoteRequest
+	7,  // 42: ecp.cluster.v1.Peer.Stage:input_type -> ecp.cluster.v1.StageRequest
+	8,  // 43: ecp.cluster.v1.Peer.Fetch:input_type -> ecp.cluster.v1.FetchRequest
+	15, // 44: ecp.cluster.v1.Peer.Probe:output_type -> ecp.cluster.v1.NodeInfo
+	19, // 45: ecp.cluster.v1.Peer.Promise:output_type -> ecp.cluster.v1.PromiseReply
+	26, // 46: ecp.cluster.v1.Peer.Join:output_type -> ecp.cluster.v1.Outcome
+	26, // 47: ecp.cluster.v1.Peer.Remove:output_type -> ecp.cluster.v1.Outcome
+	26, // 48: ecp.cluster.v1.Peer.Transfer:output_type -> ecp.cluster.v1.Outcome
+	28, // 49: ecp.cluster.v1.Peer.Propose:output_type -> ecp.cluster.v1.ProposeReply
+	30, // 50: ecp.cluster.v1.Peer.ProposeMany:output_type -> ecp.cluster.v1.ProposeManyReply
+	32, // 51: ecp.cluster.v1.Peer.ReadIndex:output_type -> ecp.cluster.v1.ReadIndexReply
+	34, // 52: ecp.cluster.v1.Peer.Confirm:output_type -> ecp.cluster.v1.ConfirmReply
+	36, // 53: ecp.cluster.v1.Peer.Query:output_type -> ecp.cluster.v1.QueryReply
+	28, // 54: ecp.cluster.v1.Peer.Finalize:output_type -> ecp.cluster.v1.ProposeReply
+	26, // 55: ecp.cluster.v1.Peer.Drain:output_type -> ecp.cluster.v1.Outcome
+	26, // 56: ecp.cluster.v1.Peer.Vote:output_type -> ecp.cluster.v1.Outcome
+	26, // 57: ecp.cluster.v1.Peer.Stage:output_type -> ecp.cluster.v1.Outcome
+	9,  // 58: ecp.cluster.v1.Peer.Fetch:output_type -> ecp.cluster.v1.Chunk
+	44, // [44:59] is the sub-list for method output_type
+	29, // [29:44] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_cluster_clusterpb_cluster_proto_init() }
@@ -3000,15 +3151,15 @@ func file_cluster_clusterpb_cluster_proto_init() {
 	if File_cluster_clusterpb_cluster_proto != nil {
 		return
 	}
-	file_cluster_clusterpb_cluster_proto_msgTypes[10].OneofWrappers = []any{}
-	file_cluster_clusterpb_cluster_proto_msgTypes[14].OneofWrappers = []any{}
+	file_cluster_clusterpb_cluster_proto_msgTypes[11].OneofWrappers = []any{}
+	file_cluster_clusterpb_cluster_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_clusterpb_cluster_proto_rawDesc), len(file_cluster_clusterpb_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,223 @@
+package cluster
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/org/envoy-control-plane/internal/test/short"
+)
+
+// inRegions is like statusesOf, but the first letter of a zone is its region. The mark * is for a
+// preferred leader.
+func inRegions(s string) []serverStatus {
+	servers := statusesOf(s)
+	for i, server := range servers {
+		servers[i].preferred = strings.Contains(server.zone, "*")
+		servers[i].zone = strings.Trim(server.zone, "*")
+		servers[i].region = servers[i].zone[:min(1, len(servers[i].zone))]
+		servers[i].willing = server.willing && server.alive
+	}
+	return servers
+}
+
+// atRest applies all steps of the plan.
+func atRest(t *testing.T, servers []serverStatus) []serverStatus {
+	t.Helper()
+	steps := 0
+	for s := plan(servers); s.change != nothing; s = plan(servers) {
+		if steps++; steps > 30 || !quorumWithout(after(servers, s)) {
+			t.Fatalf("step %d is %q: %+v", steps, s.String(), servers)
+		}
+		servers = after(servers, s)
+	}
+	return servers
+}
+
+// voterZones returns the sorted zones of the voters.
+func voterZones(servers []serverStatus) string {
+	var zones []string
+	for _, s := range servers {
+		if s.voter {
+			zones = append(zones, s.zone)
+		}
+	}
+	slices.Sort(zones)
+	return strings.Join(zones, " ")
+}
+
+func TestPlanAcrossRegions(t *testing.T) {
+	for _, c := range []struct{ servers, voters, why string }{
+		{"La1 Va2 Va3 Vb1 Vb2 Nc1 Nc2", "a1 a2 b1 b2 c1", ""},
+		{"La Na Nb Nc", "a b c", "one more node is needed"},
+		{"La Va Va Nb Nc", "a b c", "5 voters would give region a a quorum"},
+		{"La Va Va Vb Vc", "a b c", "5 voters would give region a a quorum"},
+		{"La Va Va Va Va Nb Nc", "a b c", "would give region a a quorum"},
+		{"La Vb Vc Na Nb", "a a b b c", ""},
+		{"La Va Vb Vb Vc Nd", "a a b c d", ""},
+		{"La Va Va Vb Vb Vc Vc", "a a b b c", ""}, // bootstrapped with seven
+		{"La1 Va1 Vb1 Vb2 Vc1 Na2", "a1 a2 b1 b2 c1", ""},
+		// Not by region.
+		{"La Va Va Vb Vc N-", "a a a b c", ""},
+		{"La Va Va Vb Vb", "a a a b b", ""},
+		{"La Va Va Vb Vb Nc-", "a a a b b", ""},
+		// Outages.
+		{"La Vb vc Na Na", "a b c", "would give region a a quorum"},
+		{"La Vb vcx Na", "a b c", "n3 has failed, but replacing it would give region a a quorum"},
+		{"La Vb vcx Nc", "a b c", ""},
+		{"La Vb vcx Na Nd", "a a b c d", "n3 has failed"},
+		{"La Va Vb Vb vcx Na Nb", "a a b b c", "n5 has failed, but"},
+		{"La Va vbx vbx Vc Na Nc", "a a b c c", "has failed, but"},
+		{"La Va Va Vb vc", "a a a b c", "only once n5 is healthy"},
+		{"La Va Va Vb Vc nb", "a a a b c", "only once n6 is healthy"},
+		{"La Va Va Vb Vc Nb~", "a a a b c", "only once n6 is healthy"},
+		{"La Vb Vc Na Na n", "a b c", ""}, // a new member has not reported its region yet
+		// Unwilling voters.
+		{"La- Vb Vc Na", "a b c", ""},
+		{"La Va Vb Vb- Vc Na", "a b c", ""},
+	} {
+		servers := atRest(t, inRegions(c.servers))
+		due := plan(servers)
+		if got := strings.TrimSpace(voterZones(servers)); got != c.voters || !strings.Contains(due.why, c.why) {
+			t.Errorf("%s: the voters are %q, and the plan is %q", c.servers, got, due.why)
+		}
+	}
+}
+
+func TestPreferredLeadersGetVotesAmongEquals(t *testing.T) {
+	for _, layout := range []string{"Lb Vc Na Na*", "Lb Vc Va Va*", "Lb Vc Va Va Va*", "L V N N*", "L V V V*"} {
+		servers := atRest(t, inRegions(layout))
+		if !servers[len(servers)-1].voter {
+			t.Errorf("%s: %+v", layout, servers)
+		}
+	}
+}
+
+// The digest is that of the last release without regions.
+func TestPlanWithoutRegionsIsUnchanged(t *testing.T) {
+	const want = "f85fafb420fab3a080e5b627b77c73818194797e47876d3450d76ddb80406712"
+	digest := sha256.New()
+	for seed := range uint64(3000) {
+		servers := randomStatuses(rand.New(rand.NewPCG(seed, 4)))
+		for {
+			s := plan(servers)
+			fmt.Fprintln(digest, s.change, s.id, s.why)
+			// Neither two regions nor a voter without one make a difference.
+			two, partial := slices.Clone(servers), slices.Clone(servers)
+			for i, server := range servers {
+				two[i].region = fmt.Sprint(i % 2)
+				if !server.leader {
+					partial[i].region = fmt.Sprint(i % 3)
+				}
+			}
+			if plan(two) != s || plan(partial) != s {
+				t.Fatalf("regions change %q: %+v", s.String(), servers)
+			}
+			if s.change == nothing {
+				break
+			}
+			servers = after(servers, s)
+		}
+	}
+	if got := fmt.Sprintf("%x", digest.Sum(nil)); got != want {
+		t.Errorf("the steps have the digest %s", got)
+	}
+}
+
+func randomRegion(rng *rand.Rand) string {
+	return []string{"a", "a", "a", "b", "b", "c", "d"}[rng.IntN(7)]
+}
+
+// From any state, the steps end, keep the quorum and do not depend on the order of the servers.
+func TestPlanAcrossRegionsComesToRest(t *testing.T) {
+	for seed := range short.Count(uint64(10000)) {
+		rng := rand.New(rand.NewPCG(seed, 5))
+		servers := randomStatuses(rng)
+		for i := range servers {
+			servers[i].region = randomRegion(rng)
+			servers[i].preferred = rng.IntN(4) == 0
+		}
+		s := plan(servers)
+		rng.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
+		if other := plan(servers); other != s {
+			t.Fatalf("%v in one order, %v in another: %+v", s, other, servers)
+		}
+		servers = atRest(t, servers)
+		if voters := serverList(servers).voters(); voters > maxVoters || voters == 4 {
+			t.Fatalf("ends with %d voters: %+v", voters, servers)
+		}
+	}
+}
+
+// wantedVoters is the largest number of voters of which no region needs to hold a quorum, or 0 for
+// fewer than three regions.
+func wantedVoters(regions []string) int {
+	nodes, usable := map[string]int{}, 0
+	for _, region := range regions {
+		if nodes[region]++; nodes[region] <= 2 {
+			usable++
+		}
+	}
+	switch {
+	case len(nodes) < 3:
+		return 0
+	case usable < 5:
+		return 3
+	}
+	return 5
+}
+
+// requireSpread checks the number of voters, and that no region has a quorum of them.
+func requireSpread(t *testing.T, when string, servers []serverStatus, want int) {
+	t.Helper()
+	votes, total := map[string]int{}, 0
+	for _, s := range servers {
+		if s.voter {
+			votes[s.region]++
+			total++
+		}
+	}
+	for _, held := range votes {
+		if total != want || 2*held > total {
+			t.Fatalf("%s, the votes are %v, want %d in all: %+v", when, votes, want, servers)
+		}
+	}
+}
+
+func TestOutagesKeepTheVotersSpread(t *testing.T) {
+	for seed := range short.Count(uint64(3000)) {
+		rng := rand.New(rand.NewPCG(seed, 6))
+		var (
+			servers []serverStatus
+			regions []string
+		)
+		for i := range 3 + rng.IntN(8) {
+			regions = append(regions, randomRegion(rng))
+			servers = append(servers, serverStatus{
+				serverID: fmt.Sprintf("n%d/1", i), region: regions[i], zone: fmt.Sprint(rng.IntN(3)),
+				voter: i == 0 || i < 7 && rng.IntN(2) == 0, leader: i == 0, alive: true, willing: true, caughtUp: true,
+			})
+		}
+		want := wantedVoters(regions)
+		if want == 0 {
+			continue
+		}
+		servers = atRest(t, servers)
+		requireSpread(t, "at first", servers, want)
+		for range 5 {
+			next, lost := slices.Clone(servers), randomRegion(rng)
+			for i, s := range next {
+				up := s.leader || s.region != lost && rng.IntN(6) > 0
+				next[i].alive, next[i].willing, next[i].caughtUp = up, up, up
+				next[i].gone, next[i].failed = !up, !up && rng.IntN(4) > 0
+			}
+			if quorumWithout(next) {
+				servers = atRest(t, next)
+				requireSpread(t, "in an outage", servers, want)
+			}
+		}
+	}
+}
