@@ -105,8 +105,12 @@ func (m *membership) fitSince(round, previous *probeRound, now time.Time) map[st
 			continue
 		}
 		since[s.serverID] = now
-		if previous != nil && previous.term == round.term && !previous.fitSince[s.serverID].IsZero() {
-			since[s.serverID] = previous.fitSince[s.serverID]
+		if previous == nil || previous.term != round.term {
+			continue
+		}
+		hasRestarted := previous.infos[s.serverID].GetStart() != round.infos[s.serverID].Start
+		if before, wasFit := previous.fitSince[s.serverID]; wasFit && !hasRestarted {
+			since[s.serverID] = before
 		}
 	}
 	return since

@@ -1242,7 +1242,9 @@ type NodeInfo struct {
 	Region       string `protobuf:"bytes,90,opt,name=region,proto3" json:"region,omitempty"`
 	PreferLeader bool   `protobuf:"varint,91,opt,name=prefer_leader,json=preferLeader,proto3" json:"prefer_leader,omitempty"`
 	// The servers of ProbeRequest.survey that have responded to it and take part in Raft.
-	Reached       []string `protobuf:"bytes,92,rep,name=reached,proto3" json:"reached,omitempty"`
+	Reached []string `protobuf:"bytes,92,rep,name=reached,proto3" json:"reached,omitempty"`
+	// As in Meta. It reveals a restart between two probes.
+	Start         int64 `protobuf:"varint,93,opt,name=start,proto3" json:"start,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1590,6 +1592,13 @@ func (x *NodeInfo) GetReached() []string {
 		return x.Reached
 	}
 	return nil
+}
+
+func (x *NodeInfo) GetStart() int64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
 }
 
 // Condition is a node's contribution to the list of problems.
@@ -2879,7 +2888,7 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\tPerformed\x126\n" +
 	"\x06notice\x18\x01 \x01(\v2\x1e.ecp.cluster.v1.RecoveryNoticeR\x06notice\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12)\n" +
-	"\x10former_addresses\x18\x03 \x03(\tR\x0fformerAddresses\"\xc0\v\n" +
+	"\x10former_addresses\x18\x03 \x03(\tR\x0fformerAddresses\"\xd6\v\n" +
 	"\bNodeInfo\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x1d\n" +
 	"\n" +
@@ -2934,7 +2943,8 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\x10foreign_clusters\x18R \x03(\tR\x0fforeignClusters\x12\x16\n" +
 	"\x06region\x18Z \x01(\tR\x06region\x12#\n" +
 	"\rprefer_leader\x18[ \x01(\bR\fpreferLeader\x12\x18\n" +
-	"\areached\x18\\ \x03(\tR\areached\"\xe1\x01\n" +
+	"\areached\x18\\ \x03(\tR\areached\x12\x14\n" +
+	"\x05start\x18] \x01(\x03R\x05start\"\xe1\x01\n" +
 	"\tCondition\x123\n" +
 	"\bfindings\x18\x01 \x03(\v2\x17.ecp.cluster.v1.FindingR\bfindings\x12\x1d\n" +
 	"\n" +
