@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/archive/internal/readpool"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -26,8 +25,8 @@ type Archive struct {
 
 	// wake tells the writer that there may be new events. It has room for one signal.
 	wake chan struct{}
-	// refusals wait to be stored.
-	refusals chan wire.AuditEntry
+	// refusals and actions have the entries of the audit log that are not events.
+	refusals, actions *auditQueue
 	// beforeStep is called before each step of a batch. Tests make it fail.
 	beforeStep func(step) error
 
@@ -50,9 +49,9 @@ func New(cfg Config, deps Deps) (*Archive, error) {
 	}
 	a := &Archive{
 		cfg: cfg, log: deps.Log, cluster: deps.Cluster, json: deps.JSON,
-		wake: make(chan struct{}, 1), refusals: make(chan wire.AuditEntry, waitingRefusals),
-		beforeStep: func(step) error { return nil },
+		wake: make(chan struct{}, 1), beforeStep: func(step) error { return nil },
 	}
+	a.refusals, a.actions = newAuditQueues()
 	a.metrics = newMetrics(deps.Registry, a)
 	return a, nil
 }
@@ -86,7 +85,8 @@ func (a *Archive) Run(ctx context.Context) error {
 	}()
 	var background sync.WaitGroup
 	defer background.Wait()
-	background.Go(func() { a.storeRefusals(ctx) })
+	background.Go(func() { a.storeAudit(ctx, a.refusals) })
+	background.Go(func() { a.storeAudit(ctx, a.actions) })
 	if a.cfg.ReadURL != a.cfg.DatabaseURL {
 		background.Go(func() { pool.WatchReplicas(ctx) })
 	}

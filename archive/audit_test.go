@@ -23,7 +23,7 @@ func TestAudit(t *testing.T) {
 	tenant := &fsmpb.Command{Op: &fsmpb.Command_PutTenant{PutTenant: &fsmpb.PutTenant{Name: "shop"}}}
 	l.do(from(tenant, "192.0.2.1"))
 	w, d := l.start(dsn, 1), open(t, dsn)
-	l.drained() // a refusal is dropped while there are no tables
+	l.drained() // the tables exist now
 	for n := range 3 {
 		l.advance(time.Minute)
 		l.do(from(&fsmpb.Command{Op: &fsmpb.Command_PutFleet{PutFleet: &fsmpb.PutFleet{Tenant: "shop", Name: fmt.Sprint("f", n)}}}, "192.0.2.2"))

@@ -56,6 +56,9 @@
 // is quarantined only if Postgres rejects its content, so that it does not block the events after
 // it (quarantine.go).
 //
+// Denied requests and administrative actions are not events. Every node stores its own, and keeps a
+// limited number in memory during an outage (audit_queue.go).
+//
 // # Partitions and retention
 //
 // Event tables have one partition per month of log time, in UTC. The leader creates partitions in

@@ -109,3 +109,9 @@ func (a *Archive) Lookup(ctx context.Context, settings, sql string, value any) e
 		return tx.QueryRow(ctx, sql).Scan(value)
 	})
 }
+
+// WaitingActions returns the number of administrative actions that are not stored yet.
+func (a *Archive) WaitingActions() int { return a.actions.len() }
+
+// SetFlushTimeout sets how long Run tries to store actions when it stops. Call it before Run.
+func (a *Archive) SetFlushTimeout(d time.Duration) { a.actions.flushTimeout = d }

@@ -12,9 +12,8 @@ type metrics struct {
 	batches, events, errors, gaps prometheus.Counter
 	seconds                       prometheus.Histogram
 	// defaultRows has values only while this node writes.
-	defaultRows     *prometheus.GaugeVec
-	droppedRefusals prometheus.Counter
-	waitingReads    prometheus.Gauge
+	defaultRows  *prometheus.GaugeVec
+	waitingReads prometheus.Gauge
 }
 
 func newMetrics(registry prometheus.Registerer, a *Archive) *metrics {
@@ -29,8 +28,6 @@ func newMetrics(registry prometheus.Registerer, a *Archive) *metrics {
 		events:  counter("ecp_archive_events_total", "Events that this node wrote to the archive."),
 		errors:  counter("ecp_archive_errors_total", "Errors that this node encountered while writing to or maintaining the archive database."),
 		gaps:    counter("ecp_archive_gap_events_total", "Events dropped from the outbox before this node could archive them."),
-		droppedRefusals: counter("ecp_archive_refusals_dropped_total",
-			"Denied requests that this node did not write to the audit log because of overload or a database error."),
 		waitingReads: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "ecp_archive_waiting_reads", Help: "Archive queries on this node that are waiting for a database connection.",
 		}),
@@ -46,7 +43,10 @@ func newMetrics(registry prometheus.Registerer, a *Archive) *metrics {
 	if registry == nil {
 		return m
 	}
-	registry.MustRegister(m.batches, m.events, m.errors, m.gaps, m.seconds, m.defaultRows, m.droppedRefusals, m.waitingReads,
+	registry.MustRegister(m.batches, m.events, m.errors, m.gaps, m.seconds, m.defaultRows, m.waitingReads,
+		a.refusals.dropped, a.actions.dropped,
+		gauge("ecp_archive_waiting_audit_entries", "Denied requests and administrative actions that this node has yet to write to the audit log.",
+			func() float64 { return float64(a.refusals.len() + a.actions.len()) }),
 		gauge("ecp_archive_lag_events", "Events not yet written to the archive.", func() float64 {
 			st := a.cluster.State()
 			return float64(st.Seq() - min(st.Seq(), st.ArchivedSeq()))

@@ -88,7 +88,7 @@ func shapes() map[string]any {
 		"LoginTokens": wire.LoginTokens{}, "Logout": wire.Logout{}, "LoggedOut": wire.LoggedOut{},
 		"AccessWritten": wire.AccessWritten{}, "Token": wire.Token{}, "TokenList": wire.List[wire.Token]{}, "TokenPut": wire.TokenPut{}, "TokenMade": wire.TokenMade{},
 		"Revocation": wire.Revocation{}, "RevocationList": wire.List[wire.Revocation]{}, "RevocationPut": wire.RevocationPut{},
-		"Audit": wire.Audit{}, "AuditEntry": wire.AuditEntry{},
+		"Audit": wire.Audit{}, "AuditEntry": wire.AuditEntry{}, "AuditGrant": wire.AuditGrant{},
 		"PastEndpoints": wire.PastEndpoints{}, "PastEndpointsList": wire.List[wire.PastEndpoints]{}, "RollbackLive": wire.RollbackLive{}, "Use": wire.Use{},
 		"PastSecret": wire.PastSecret{}, "PastSecretList": wire.List[wire.PastSecret]{},
 		"Secret": wire.Secret{}, "SecretList": wire.List[wire.Secret]{}, "SecretWritten": wire.SecretWritten{},

@@ -136,12 +136,17 @@ const (
 	OutcomeRefused = "refused"
 )
 
-// AuditEntry is a write, or a refusal for lack of proof or rights.
+// Unverified follows the name in AuditEntry.By if it comes from a token that was rejected. Anyone can
+// claim any name.
+const Unverified = " (unverified)"
+
+// AuditEntry is a write, an administrative action, or a request that was denied because
+// authentication or authorization failed.
 type AuditEntry struct {
 	At time.Time `json:"at"`
 	// Outcome is OutcomeApplied or OutcomeRefused.
 	Outcome string `json:"outcome"`
-	// What is the kind of the event, or the operation that was refused.
+	// What is the kind of a write's event. For an action or a denied request, it is the operation.
 	What   string `json:"what"`
 	Tenant string `json:"tenant"`
 	Fleet  string `json:"fleet"`
@@ -150,8 +155,27 @@ type AuditEntry struct {
 	Address    string `json:"address"`
 	RequestID  string `json:"request_id"`
 	Credential string `json:"credential"`
-	// Detail is why it was refused.
+	// Detail names the object of a write or an action, or says why a request was denied.
 	Detail string `json:"detail,omitempty"`
+	// Grant is the role that a binding or token was given, and PreviousGrant the one that it lost. A
+	// tenant's audit log omits whichever is outside the tenant, or outside the selected fleet.
+	Grant         *AuditGrant `json:"grant,omitempty"`
+	PreviousGrant *AuditGrant `json:"previous_grant,omitempty"`
+	// Approval is "given" or "skipped" if the write has passed an approval of a rollout.
+	Approval string `json:"approval,omitempty"`
+	// Outsider means that the denied caller has no role in Tenant. The caller may belong to another
+	// tenant, so only cluster administrators see By, Address and Credential.
+	Outsider bool `json:"outsider,omitempty"`
+}
+
+// AuditGrant is a role with its scope and, for a binding, its holder.
+type AuditGrant struct {
+	Role    string `json:"role"`
+	Tenant  string `json:"tenant,omitempty"`
+	Fleet   string `json:"fleet,omitempty"`
+	Subject string `json:"subject,omitempty"`
+	Group   string `json:"group,omitempty"`
+	Email   string `json:"email,omitempty"`
 }
 
 // AuditQuery selects entries. Empty fields select all.
@@ -161,6 +185,9 @@ type AuditQuery struct {
 	Since, Until time.Time
 	Limit        int
 	Cursor       string
+	// ShowOutsiders identifies outsiders in a tenant's audit log too. The API sets it for cluster
+	// administrators; clients cannot.
+	ShowOutsiders bool
 }
 
 // Audit is one page of entries, newest first.

@@ -62,6 +62,7 @@ var limitSections = []struct {
 		"fsm.defaultRevisionHistory", "fsm.maxRollouts", "fsm.maxUnstableRollouts", "fsm.maxSpan",
 		"fsm.pastContents", "fsm.pastHours", "--proxy-retention",
 		"fsm.maxRecentEvents", "--archive-replay-window", "fsm.defaultMaxOutboxBytes",
+		"archive.maxWaitingAuditEntries",
 	}},
 	{"Rollouts", []string{
 		"xds/session.maxIgnoredSecrets", "api/internal/revert.maxSearchedRevisions", "fsm.MaxSubjects",
