@@ -26,6 +26,8 @@ type ledger struct {
 	requests [][]byte
 	// backups are those that were staged; spread those that all nodes have.
 	backups, spread map[string]*fsm.State
+	// unaudited has the commands by which a request has changed the state without an event.
+	unaudited []*fsmpb.Command
 }
 
 func newLedger() *ledger { return newLedgerAt(fsm.SupportedLevel) }
@@ -62,11 +64,27 @@ func (l *ledger) apply(c *fsmpb.Command) *fsmpb.Result {
 	if key := c.GetIdempotency(); key != nil {
 		l.requests = append(l.requests, key.RequestHash)
 	}
-	next, results, _ := l.st.ApplyWith(l.st.Index()+1, &fsmpb.Entry{
+	next, results, events := l.st.ApplyWith(l.st.Index()+1, &fsmpb.Entry{
 		Stamp: time.Now().UnixNano(), Commands: []*fsmpb.Command{c},
 	}, func(sha256 []byte) *fsm.State { return l.spread[string(sha256)] })
 	l.st = next
-	return results[0]
+	r := results[0]
+	hasChanged := r.Code == "" && !r.Unchanged && !r.Replayed
+	needsEvent := hasChanged && c.Origin != nil && next.FeatureLevel() >= fsm.LevelRevocations
+	preparesRenewal := c.GetRecordCertificate() != nil // the request's next command has the event
+	if needsEvent && len(events) == 0 && !preparesRenewal {
+		l.unaudited = append(l.unaudited, c)
+	}
+	return r
+}
+
+// requireEvents fails the test if the audit log would lack a write.
+func (l *ledger) requireEvents(t *testing.T) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.unaudited {
+		t.Errorf("a request has changed the state without an event: %v", c)
+	}
 }
 
 // node is one member: a cluster as the API sees it.

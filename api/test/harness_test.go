@@ -60,6 +60,7 @@ func newRig(t *testing.T, options ...option) *rig {
 func newRigOn(t *testing.T, n *node, options ...option) *rig {
 	t.Helper()
 	r := &rig{t: t, ledger: n.ledger, node: n, reg: prometheus.NewRegistry(), header: http.Header{}}
+	t.Cleanup(func() { n.ledger.requireEvents(t) })
 	// Generous timeouts keep a busy machine from failing tests that are not about them.
 	cfg := api.Config{Version: "v1.2.3", Commit: "abc", RequestLimit: testkit.Patience, EventWrite: testkit.Patience}
 	deps := api.Deps{

@@ -60,6 +60,13 @@ func (v Value) Text() string {
 	return Prefix + v.Name + "_" + base64.RawURLEncoding.EncodeToString(v.secret[:])
 }
 
+// NameMayContainSecret reports whether the name is unsafe to record. If a token was pasted twice, or
+// with other text, Parse takes its secret for a part of the name.
+func (v Value) NameMayContainSecret() bool {
+	_, rest, _ := strings.Cut(v.Name, "_")
+	return len(rest) >= secretLength
+}
+
 // Hash returns the hash that the cluster stores.
 func (v Value) Hash() []byte {
 	sum := sha256.Sum256(v.secret[:])

@@ -79,7 +79,8 @@ func listBindings(c *rest.Call, st *fsm.State) (any, error) {
 func getBinding(c *rest.Call, st *fsm.State) (any, error) {
 	b, ok := st.Access().Binding(c.Param("binding"))
 	if !ok || !manages(c, b.Grant) {
-		return nil, problem.New(wire.CodeBindingNotFound, "there is no role binding %q", c.Param("binding"))
+		missing := problem.New(wire.CodeBindingNotFound, "there is no role binding %q", c.Param("binding"))
+		return nil, c.NotFound(missing, ok, "binding "+c.Param("binding"))
 	}
 	return bindingJSON(b), nil
 }

@@ -106,7 +106,7 @@ func revocationOf(c *rest.Call, st *fsm.State, reference apitoken.Reference) (*f
 	row, exists := st.Access().Token(reference.ID)
 	switch {
 	case !exists || !manages(c, row.Grant):
-		return nil, tokenNotFound(reference)
+		return nil, c.NotFound(tokenNotFound(reference), exists, "token "+row.GetName())
 	case reference.Hash != nil && subtle.ConstantTimeCompare(reference.Hash, row.Hash) != 1:
 		return nil, problem.New(wire.CodeTokenNotFound,
 			"the token %q has another value, so nothing was revoked; if you copied the value correctly, it is no longer valid", row.Name)

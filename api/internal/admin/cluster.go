@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -124,6 +125,7 @@ func (s *Service) transferLeader(c *rest.Call) (*rest.Response, error) {
 			return nil, err
 		}
 	}
+	c.Action = fmt.Sprintf("from node %s to %s", s.deps.Cluster.LeaderID(), cmp.Or(to.Node, "any other"))
 	if err := s.deps.Cluster.TransferLeadership(c.Ctx, to.Node); err != nil {
 		return nil, s.node.OutcomeUnknownError(c, err)
 	}
@@ -143,6 +145,7 @@ func (s *Service) removeNode(c *rest.Call) (*rest.Response, error) {
 	if dry {
 		return &rest.Response{Body: out}, nil
 	}
+	c.Action = "node " + node
 	if err := s.deps.Cluster.RemoveNode(c.Ctx, node); err != nil {
 		return nil, s.node.OutcomeUnknownError(c, err)
 	}
@@ -196,6 +199,7 @@ func (s *Service) setDraining(c *rest.Call, on bool, within time.Duration) (*res
 	if err := s.member(c, c.Param("node")); err != nil {
 		return nil, err
 	}
+	c.Action = "node " + c.Param("node")
 	if err := s.deps.Cluster.DrainNode(c.Ctx, c.Param("node"), on, within); err != nil {
 		return nil, s.node.OutcomeUnknownError(c, err)
 	}
@@ -210,6 +214,7 @@ func (s *Service) setVoting(c *rest.Call, willing bool) (*rest.Response, error) 
 	if err := s.member(c, c.Param("node")); err != nil {
 		return nil, err
 	}
+	c.Action = "node " + c.Param("node")
 	if err := s.deps.Cluster.SetVoting(c.Ctx, c.Param("node"), willing); err != nil {
 		return nil, s.node.OutcomeUnknownError(c, err)
 	}
@@ -263,6 +268,8 @@ func (s *Service) putReadOnly(c *rest.Call) (*rest.Response, error) {
 }
 
 func (s *Service) finalizeCluster(c *rest.Call) (*rest.Response, error) {
+	// The leader proposes the command, so its event lacks the caller's address and credential.
+	c.Action = fmt.Sprintf("from feature level %d", s.node.State().FeatureLevel())
 	r, err := s.deps.Cluster.Finalize(c.Ctx, c.Principal.Shown())
 	if err == nil {
 		err = fsm.ResultError(r)

@@ -56,7 +56,8 @@ func Lookup(c *rest.Call, st *fsm.State) (*fsmpb.Agent, error) {
 	}
 	row, ok := st.Access().Agent(t.GetName(), c.Param("proxy"))
 	if !ok || !c.Principal.Has(rest.Viewer, t.GetName(), row.GetFleet()) {
-		return nil, problem.New(wire.CodeAgentNotFound, "tenant %q has no agent %q", t.GetName(), c.Param("proxy"))
+		missing := problem.New(wire.CodeAgentNotFound, "tenant %q has no agent %q", t.GetName(), c.Param("proxy"))
+		return nil, c.NotFound(missing, ok, "agent "+c.Param("proxy"))
 	}
 	return row, nil
 }

@@ -206,7 +206,7 @@ func checkBundleFleet(c *rest.Call, b *Bundle, needed bool) error {
 	case b.Fleet == "":
 		return problem.InvalidParameter("fleet", "a fleet is required unless the request body contains only endpoints and secrets")
 	case !c.Principal.Has(rest.Viewer, b.Tenant, b.Fleet):
-		return rest.FleetNotFound(b.Tenant, b.Fleet)
+		return c.ConcealFleet(b.Fleet)
 	case !c.HasRole(b.Fleet):
 		return c.Forbid(" for fleet " + b.Fleet)
 	}

@@ -82,7 +82,7 @@ type tenantCheckup struct {
 func (s *Service) getStatus(c *rest.Call, st *fsm.State) (any, error) {
 	k := &checkup{service: s, who: c.Principal, st: st, now: time.Now(), onlyTenant: c.Query.Get("tenant")}
 	if k.onlyTenant != "" && len(k.tenants(c.Ctx)) == 0 {
-		return nil, rest.TenantNotFound(k.onlyTenant)
+		return nil, c.NotFound(rest.TenantNotFound(k.onlyTenant), !k.who.Sees(k.onlyTenant), "tenant "+k.onlyTenant)
 	}
 	k.ignore = c.Query["ignore"]
 	k.onlyUpgrade = c.Query.Has("only")

@@ -11,6 +11,7 @@ import (
 func (s *Service) audit(c *rest.Call, st *fsm.State) (any, error) {
 	q := wire.AuditQuery{
 		Tenant: c.Params["tenant"], Fleet: c.Query.Get("fleet"), By: c.Query.Get("by"), Outcome: c.Query.Get("outcome"),
+		ShowOutsiders: rest.IsClusterAdmin(c.Principal),
 	}
 	if q.Tenant != "" {
 		if _, err := rest.TenantOf(c, st); err != nil {

@@ -52,7 +52,8 @@ func proxyOf(c *rest.Call, st *fsm.State) (*fsmpb.Proxy, error) {
 	}
 	row, ok := st.Proxy(t.GetName(), c.Param("proxy"))
 	if !ok || !c.HasRole(row.GetFleet()) {
-		return nil, problem.New(wire.CodeProxyNotFound, "tenant %q has no proxy %q", t.GetName(), c.Param("proxy"))
+		missing := problem.New(wire.CodeProxyNotFound, "tenant %q has no proxy %q", t.GetName(), c.Param("proxy"))
+		return nil, c.NotFound(missing, ok, "proxy "+c.Param("proxy"))
 	}
 	return row, nil
 }

@@ -2,6 +2,7 @@ package rest
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/internal/authn"
@@ -31,7 +32,7 @@ func (c *Call) Authorize() error {
 		return c.Forbid(" for the whole cluster")
 	}
 	if !who.Sees(tenant) {
-		return TenantNotFound(tenant)
+		return c.Conceal(TenantNotFound(tenant), " in tenant "+tenant)
 	}
 	if c.HasRole(fleet) {
 		return nil
@@ -48,7 +49,7 @@ func (c *Call) Authorize() error {
 	case fleet == "":
 		return c.Forbid(" for the whole tenant " + tenant)
 	case !who.Has(Viewer, tenant, fleet):
-		return FleetNotFound(tenant, fleet)
+		return c.ConcealFleet(fleet)
 	}
 	return c.Forbid(" for fleet " + fleet)
 }
@@ -57,6 +58,40 @@ func (c *Call) Authorize() error {
 // including the hint about ?fleet=, so the wording must not change.
 func (c *Call) Forbid(scope string) error {
 	return problem.New(wire.CodeForbidden, "%s needs the role %s%s", c.Route.Operation, authn.RoleName(c.Route.Role), scope)
+}
+
+// concealedError is a denial that the caller sees as a missing object.
+type concealedError struct {
+	error
+	reason string
+}
+
+func (e concealedError) Unwrap() error { return e.error }
+
+// Conceal is like [Call.Forbid], for an object that the caller must not know of. The response is
+// notFound, and only the audit log has the reason.
+func (c *Call) Conceal(notFound error, scope string) error {
+	return concealedError{error: notFound, reason: problem.From(c.Forbid(scope)).Detail}
+}
+
+// ConcealFleet conceals a fleet of the tenant in the path, whether or not it exists.
+func (c *Call) ConcealFleet(fleet string) error {
+	return c.Conceal(FleetNotFound(c.Param("tenant"), fleet), " for fleet "+fleet)
+}
+
+// NotFound returns notFound for an object that is either missing or, if isHidden is true, outside the
+// caller's scope. The latter is a denial.
+func (c *Call) NotFound(notFound error, isHidden bool, object string) error {
+	if !isHidden {
+		return notFound
+	}
+	return c.Conceal(notFound, " for the scope of "+object)
+}
+
+// ConcealedReason returns the reason of a denial from [Call.Conceal], or "" for any other error.
+func ConcealedReason(err error) string {
+	concealed, _ := errors.AsType[concealedError](err)
+	return concealed.reason
 }
 
 // HasRole reports whether the caller has the route's role for a fleet of the tenant in the path or, if

@@ -62,7 +62,8 @@ func (s *Service) getSecret(c *rest.Call, st *fsm.State) (any, error) {
 	}
 	row, ok := st.Secret(c.Param("tenant"), c.Param("secret"))
 	if !ok || !MayUse(c, row) {
-		return nil, problem.New(wire.CodeSecretNotFound, "tenant %q has no secret %q", c.Param("tenant"), c.Param("secret"))
+		missing := problem.New(wire.CodeSecretNotFound, "tenant %q has no secret %q", c.Param("tenant"), c.Param("secret"))
+		return nil, c.NotFound(missing, ok, "secret "+c.Param("secret"))
 	}
 	out := SecretJSON(row)
 	out.Expires = s.CredentialExpiry(row)
@@ -96,7 +97,7 @@ func (s *Service) SetFleets(c *rest.Call, command *fsmpb.PutSecret) error {
 			return problem.InvalidParameter("fleets", "%s", detail)
 		}
 		if !c.HasRole(fleet) {
-			return rest.FleetNotFound(command.Tenant, fleet)
+			return c.ConcealFleet(fleet)
 		}
 	}
 	slices.Sort(command.Fleets)
@@ -257,9 +258,14 @@ func (s *Service) deleteSecret(c *rest.Call) (*rest.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteSecret{
+	response, err := s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteSecret{
 		DeleteSecret: &fsmpb.DeleteSecret{Tenant: c.Param("tenant"), Name: c.Param("secret"), Within: c.PermittedFleets(), Force: force},
 	}})
+	if fsm.CodeOf(err) == fsm.CodeSecretNotFound { // Apply says so for the secrets of other fleets too
+		row, exists := s.node.State().Secret(c.Param("tenant"), c.Param("secret"))
+		return nil, c.NotFound(err, exists && !MayWrite(c, row), "secret "+c.Param("secret"))
+	}
+	return response, err
 }
 
 // MayWrite reports whether the caller may write a secret for the fleets of this one.
