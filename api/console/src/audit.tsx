@@ -5,7 +5,7 @@ import { useData } from "./live";
 import { Badge, Command, Pager, Trouble, usePages, useTitle, word } from "./parts";
 import { parameters } from "./route";
 import { Rows } from "./rows";
-import type { Audit } from "./wire";
+import type { Audit, AuditEntry, AuditGrant } from "./wire";
 
 export function AuditPage({ tenant }: { tenant: string }) {
   useTitle("Audit log");
@@ -34,7 +34,7 @@ export function AuditPage({ tenant }: { tenant: string }) {
           <tr>
             <td><time dateTime={e.at}>{new Date(e.at).toLocaleDateString()} <span class="whole">{new Date(e.at).toLocaleTimeString()}</span></time></td>
             <td class="detail" title={e.credential}>{e.by || "–"}</td>
-            <td>{e.outcome === "refused" && <><Badge state="rejected">denied</Badge> </>}{e.what.replaceAll("_", " ")} <small class="detail">{e.detail}</small></td>
+            <td>{e.outcome === "refused" && <><Badge state="rejected">denied</Badge> </>}{e.what.replaceAll("_", " ")} <small class="detail">{details(e)}</small></td>
             <td class="medium">{[scope && e.tenant, e.fleet].filter(Boolean).join("/") || "–"}</td>
             <td class="wide">{e.address || "–"}</td>
             <td class="wide"><code>{e.request_id}</code></td>
@@ -45,4 +45,23 @@ export function AuditPage({ tenant }: { tenant: string }) {
       <Command text={`ecpctl ${scope ? "" : `--tenant ${word(tenant)} `}audit`} />
     </main>
   );
+}
+
+/** Returns an entry's detail, followed by the fields that have no column. */
+function details(e: AuditEntry): string {
+  return [
+    e.detail,
+    e.grant && describeGrant(e.grant),
+    e.previous_grant && `was ${describeGrant(e.previous_grant)}`,
+    e.approval && `approval ${e.approval}`,
+    e.outsider && "the caller has no role in this tenant",
+  ].filter(Boolean).join(", ");
+}
+
+/** Returns a text such as "operator of fleet shop/edge for group web". */
+function describeGrant(g: AuditGrant): string {
+  const tenantOrCluster = g.tenant ? `tenant ${g.tenant}` : "the cluster";
+  const scope = g.fleet ? `fleet ${g.tenant}/${g.fleet}` : tenantOrCluster;
+  const holder = g.group ? `group ${g.group}` : g.subject || g.email;
+  return `${g.role} of ${scope}${holder ? ` for ${holder}` : ""}`;
 }

@@ -88,7 +88,8 @@ export function EventList({ tenant, events: shown }: { tenant: string; events: E
 
 /** Says in a sentence what an event is about. */
 export function describe(event: Pick<Event, "kind" | "data">): string {
-  return withoutOverrides(sentence(event));
+  const { approval } = event.data as { approval?: string };
+  return withoutOverrides(sentence(event)) + (approval ? ` (approval ${approval})` : "");
 }
 
 function sentence({ kind, data }: Pick<Event, "kind" | "data">): string {

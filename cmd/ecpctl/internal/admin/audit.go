@@ -1,7 +1,10 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,8 +24,10 @@ func AuditCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "audit",
 		Short: "Show the audit log of writes and denied requests",
-		Long: `Show writes and denied requests, newest first, for the whole cluster or for the tenant named by
---tenant. This requires the Postgres archive and the admin role.`,
+		Long: `Show writes, administrative actions and denied requests, newest first, for the whole cluster or for
+the tenant named by --tenant. This requires the Postgres archive and the admin role.
+
+A name followed by "(unverified)" comes from a token that was rejected, so anyone could have sent it.`,
 		Example: `  ecpctl audit --since 24h
   ecpctl --tenant acme audit --refused --limit 0 -o json`,
 		Args: cli.NoArguments,
@@ -70,7 +75,43 @@ func showAudit(ctx context.Context, env *cli.Env, c *client.Client, q wire.Audit
 		t.Optional("FLEET", "TENANT", "ADDRESS")
 		t.Row("AT", "OUTCOME", "WHAT", "TENANT", "FLEET", "BY", "ADDRESS", "CREDENTIAL", "DETAIL")
 		for _, e := range all {
-			t.Row(e.At, e.Outcome, e.What, e.Tenant, e.Fleet, e.By, e.Address, e.Credential, e.Detail)
+			t.Row(e.At, e.Outcome, e.What, e.Tenant, e.Fleet, e.By, e.Address, e.Credential, describeEntry(e))
 		}
 	})
+}
+
+// describeEntry returns an entry's detail, followed by the fields that have no column in the table.
+func describeEntry(e wire.AuditEntry) string {
+	parts := []string{e.Detail}
+	if e.Grant != nil {
+		parts = append(parts, describeGrant(e.Grant))
+	}
+	if e.PreviousGrant != nil {
+		parts = append(parts, "was "+describeGrant(e.PreviousGrant))
+	}
+	if e.Approval != "" {
+		parts = append(parts, "approval "+e.Approval)
+	}
+	if e.Outsider {
+		parts = append(parts, "the caller has no role in this tenant")
+	}
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ", ")
+}
+
+// describeGrant returns a text such as "operator of fleet shop/edge for group web".
+func describeGrant(g *wire.AuditGrant) string {
+	scope := "the cluster"
+	if g.Fleet != "" {
+		scope = "fleet " + g.Tenant + "/" + g.Fleet
+	} else if g.Tenant != "" {
+		scope = "tenant " + g.Tenant
+	}
+	text := g.Role + " of " + scope
+	if g.Group != "" {
+		return text + " for group " + g.Group
+	}
+	if holder := cmp.Or(g.Subject, g.Email); holder != "" {
+		return text + " for " + holder
+	}
+	return text
 }

@@ -18,7 +18,10 @@ const (
 	partitionColumns = "table partition from to rows bytes"
 	problemColumns   = "severity code tenant fleet subject cause next"
 	eventColumns     = "at seq tenant_seq tenant fleet by kind revision proxy what"
-	auditColumns     = "at outcome what tenant fleet by address credential request_id detail"
+	auditColumns     = `at outcome what tenant fleet by address credential request_id detail
+		grant.role grant.tenant grant.fleet grant.subject grant.group grant.email
+		previous_grant.role previous_grant.tenant previous_grant.fleet previous_grant.subject previous_grant.group
+		previous_grant.email approval outsider`
 
 	changeColumns      = "at seq by fleet kind revision changes document_changes what"
 	convergenceColumns = `at fleet revision by expected synced rejected departed pending converged p50_ms p99_ms max_ms

@@ -133,6 +133,8 @@ type eventData struct {
 	Wave    int    `json:"wave"`
 	// Drained is false if a machine was returned to service.
 	Drained bool `json:"drained"`
+	// Approval is "given" or "skipped" for a rollout or revision that has passed one.
+	Approval string `json:"approval"`
 	// Of a rollout.
 	To     json.Number `json:"to"`
 	State  string      `json:"state"`
@@ -177,6 +179,7 @@ func describeEvent(e wire.Event) string {
 	const revert = "revert of revision" // also begins the default message, and that of the site check
 	add(d.RevertOf != "" && d.RevertOf != "0" && !strings.HasPrefix(d.Message, revert), "%s %s", revert, d.RevertOf)
 	add(d.Step > 0, "revision %s, step %d of %d", d.To, d.Step, d.Steps)
+	add(d.Approval != "", "approval %s", d.Approval)
 	add(e.Kind == "secrets_resealed", "%d re-encrypted with key %s", d.Count, d.KeyID)
 	add(e.Kind == "state_reverted", "new epoch %s, events lost: %d", d.Identity.Epoch, d.Identity.Revert.LostEvents)
 	add(d.Revert, "revert")
