@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/envoy/nearest"
 )
 
 // maxHistory is how many contents a History has.
@@ -53,7 +54,7 @@ func (h *History) Find(k *Kind, claim string, v *View, revisions func() []*fsm.R
 	defer h.mu.Unlock()
 	if v != nil && h.searched != v {
 		h.searched, h.guess = v, nil
-		h.addRevisions(k, revisions())
+		h.addRevisions(k, revisions(), v.names)
 	}
 	for _, c := range slices.Backward(h.recent) {
 		if c.Kind.URL == k.URL && c.Digest() == claim {
@@ -67,14 +68,14 @@ func (h *History) Find(k *Kind, claim string, v *View, revisions func() []*fsm.R
 }
 
 // addRevisions adds the contents that a wildcard subscription got in these revisions.
-func (h *History) addRevisions(k *Kind, revisions []*fsm.Revision) {
+func (h *History) addRevisions(k *Kind, revisions []*fsm.Revision, names nearest.Names) {
 	var newer *fsm.Revision
 	var items []*Item
 	for _, rev := range revisions {
 		if newer != nil && rev.SameType(newer, k.URL) {
 			continue
 		}
-		c := newContent(k, collect(rev, k.URL, nil), true)
+		c := newContent(k, collect(rev, k.URL, nil, names), true)
 		h.add(c)
 		items = overlay(c.items, items)
 		newer = rev

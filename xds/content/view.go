@@ -8,6 +8,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/nearest"
 )
 
 // View is one revision, as the proxies of a fleet should have it.
@@ -18,6 +19,8 @@ type View struct {
 	// lacks.
 	MissingClusters map[string]string
 
+	// names decides which clusters are served with derived EDS names.
+	names nearest.Names
 	// known holds the sets of well-known types, by Kind.Order, for lookups without the lock.
 	known [len(WellKnown)]atomic.Pointer[Set]
 	// secretUses caches SecretUse by secretUseKey.
@@ -33,8 +36,19 @@ type View struct {
 }
 
 // NewView returns the view of a revision. It shares what it can with an older one, which may be nil.
+// The view serves the nearest endpoints first only if the older one does.
 func NewView(r *fsm.Revision, old *View) *View {
-	v := &View{Revision: r.Info.GetRevision(), Source: r, sets: map[string]*Set{}, pruneAt: maxRemembered}
+	if old == nil {
+		return newView(r, nil, nearest.Names{})
+	}
+	return newView(r, old, old.names)
+}
+
+// NewRankingView returns the view of a revision whose clusters may prefer the nearest endpoints.
+func NewRankingView(r *fsm.Revision, names nearest.Names) *View { return newView(r, nil, names) }
+
+func newView(r *fsm.Revision, old *View, names nearest.Names) *View {
+	v := &View{Revision: r.Info.GetRevision(), Source: r, names: names, sets: map[string]*Set{}, pruneAt: maxRemembered}
 	before := map[string]*Set{}
 	var source *fsm.Revision
 	if old != nil {
@@ -59,7 +73,7 @@ func NewView(r *fsm.Revision, old *View) *View {
 			v.put(was)
 			continue
 		}
-		s := newSet(KindOf(url), collect(r, url, was), v.Revision)
+		s := newSet(KindOf(url), collect(r, url, was, names), v.Revision)
 		v.put(s)
 		if was != nil {
 			s.inherit(was)
@@ -158,7 +172,7 @@ func (v *View) put(s *Set) {
 }
 
 // collect returns the items of a type. It reuses the items that have not changed.
-func collect(r *fsm.Revision, url string, was *Set) []*Item {
+func collect(r *fsm.Revision, url string, was *Set, names nearest.Names) []*Item {
 	if !fsm.IsServed(url) {
 		return nil // a client has subscribed to documents
 	}
@@ -171,11 +185,13 @@ func collect(r *fsm.Revision, url string, was *Set) []*Item {
 		for len(old) > 0 && old[0].Name < res.Name {
 			old = old[1:]
 		}
-		if len(old) > 0 && old[0].Name == res.Name && old[0].Version == res.Version {
+		if len(old) > 0 && old[0].isMadeFrom(res) {
 			items = append(items, old[0])
 			continue
 		}
-		items = append(items, itemOf(res))
+		item := itemOf(names.Served(res))
+		item.source = res
+		items = append(items, item)
 	}
 	return items
 }

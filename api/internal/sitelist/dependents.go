@@ -10,6 +10,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/nearest"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/site"
 )
@@ -20,7 +21,9 @@ type Objects map[string]bool
 // AddRejected adds the resources that may have caused a rejection.
 func (o Objects) AddRejected(rev *fsm.Revision, r *fsmpb.Rejection) {
 	for _, name := range suspectedBy(rev, r) {
-		o.add(r.GetTypeUrl() + "/" + name)
+		for _, stored := range nearest.StoredNames(r.GetTypeUrl(), name) {
+			o.add(r.GetTypeUrl() + "/" + stored)
+		}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"testing"
 
+	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
 	"google.golang.org/grpc"
@@ -18,6 +19,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/envoy/nearest"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 	"github.com/org/envoy-control-plane/internal/gateway/substitute/substitutetest"
 )
@@ -86,6 +88,32 @@ func download(t *testing.T, c *agentapi.Client) (agentapi.SnapshotInfo, []agenta
 		t.Fatal(err)
 	}
 	return info, resources
+}
+
+func TestSnapshotHasTheEndpointsOfDerivedNames(t *testing.T) {
+	n := startNodeAt(t, fsm.LevelNearest)
+	c := n.enrol("edge", "edge-1")
+	n.putEndpoints("web", "\x0a\x03web")
+	cluster := &clusterv3.Cluster{Name: "near", EdsClusterConfig: &clusterv3.Cluster_EdsClusterConfig{ServiceName: "web"}}
+	nearest.Set(cluster, nearest.Zone)
+	service := &fsmpb.Reference{Kind: fsmpb.Reference_ENDPOINTS, Name: "web", Ours: true}
+	n.do(&fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: &fsmpb.ChangeFleet{
+		Tenant: "default", Fleet: "edge", Upsert: []*fsmpb.Resource{resource(fsm.TypeCluster, "near", string(must(proto.Marshal(cluster))), service)},
+	}}})
+	n.stabilize("edge")
+	want := func(edsName string, count int) {
+		t.Helper()
+		_, resources := download(t, c)
+		if err := proto.Unmarshal(resources[0].Body, cluster); err != nil {
+			t.Fatal(err)
+		}
+		if got := cluster.EdsClusterConfig.ServiceName; got != edsName || len(resources) != count || resources[count-1].Name != edsName {
+			t.Errorf("the cluster requests %q, want %q; the snapshot has %v", got, edsName, resources)
+		}
+	}
+	want("web~prefer-zone", 3)
+	n.putEndpoints("web~prefer-zone", "")
+	want("web", 2)
 }
 
 func TestSnapshotHasOnlyTheFleetsStableData(t *testing.T) {

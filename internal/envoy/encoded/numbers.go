@@ -117,15 +117,23 @@ const (
 const (
 	ClusterName       = 1
 	ClusterEDS        = 3
+	ClusterChecks     = 8
+	ClusterMetadata   = 25
 	ClusterStats      = 28
 	ClusterAssignment = 33
 	EDSService        = 2
 )
 
-// Fields of ClusterLoadAssignment, LocalityLbEndpoints, LbEndpoint and Endpoint.
+// Fields of ClusterLoadAssignment, LocalityLbEndpoints, Locality, LbEndpoint and Endpoint.
 const (
+	AssignmentName       = 1
 	AssignmentLocalities = 2
+	LocalityPlace        = 1
 	LocalityItems        = 2
+	LocalityPriority     = 5
+	PlaceRegion          = 1
+	PlaceZone            = 2
 	ItemEndpoint         = 1
+	ItemHealth           = 2
 	EndpointAddress      = 1
 )
