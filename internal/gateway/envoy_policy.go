@@ -124,6 +124,11 @@ func (set policySet) combine() *routePolicies {
 			rp.clusterSuffix += "/policy/" + p.namespace + "/" + p.name
 		}
 	}
+	// A preference adds to the retry policy and the metadata that other settings replace.
+	if i := slices.IndexFunc(rp.settings, (*setting).prefersNearest); i >= 0 {
+		prefer := rp.settings[i]
+		rp.settings = append(slices.Delete(rp.settings, i, i+1), prefer)
+	}
 	return rp
 }
 

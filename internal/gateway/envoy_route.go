@@ -321,6 +321,14 @@ func (g *generator) setTimeoutsAndRetries(action *routev3.RouteAction, x *rule) 
 	action.RetryPolicy = policy
 }
 
+// failoverPolicy returns the default retry policy, which repeats only requests that no backend has seen.
+func (g *generator) failoverPolicy() *routev3.RetryPolicy {
+	policy := g.retryPolicy(connectionFailures, defaultRetries)
+	// Envoy keeps reading an upload while it waits to retry, and answers 507 if the buffer fills up.
+	policy.RetryBackOff = &routev3.RetryPolicy_RetryBackOff{BaseInterval: durationpb.New(time.Millisecond)}
+	return policy
+}
+
 // retryPolicy returns a policy that retries on another host if possible.
 func (g *generator) retryPolicy(on string, retries uint32) *routev3.RetryPolicy {
 	return &routev3.RetryPolicy{

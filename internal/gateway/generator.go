@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
-	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/org/envoy-control-plane/fsm"
@@ -81,10 +79,7 @@ func newGenerator(b *builder, cache *Translator) *generator {
 	g := &generator{builder: b, sources: map[resourceKey][]string{}, shadowed: map[*route]bool{}, cache: cache, factor: 1}
 	g.addedLate = map[*clientSpec][]*corev3.HeaderValueOption{}
 	g.notedRegexes = map[string]bool{}
-	retry := g.retryPolicy(connectionFailures, defaultRetries)
-	// Envoy keeps reading an upload while it waits to retry, and answers 507 if the buffer fills up.
-	retry.RetryBackOff = &routev3.RetryPolicy_RetryBackOff{BaseInterval: durationpb.New(time.Millisecond)}
-	g.defaultRetry = g.marshal(&routev3.VirtualHost{RetryPolicy: retry})
+	g.defaultRetry = g.marshal(&routev3.VirtualHost{RetryPolicy: g.failoverPolicy()})
 	g.retryBuffer = g.marshal(&routev3.VirtualHost{RequestBodyBufferLimit: wrapperspb.UInt64(retryBufferBytes)})
 	return g
 }

@@ -24,6 +24,7 @@ func (b *builder) loadBalancer(p *policy, spec *policyapi.BackendTrafficPolicySp
 	}
 	if spec.LoadBalancer.ConsistentHash != nil {
 		hash, key := b.hashPolicy(p, spec.LoadBalancer.ConsistentHash)
+		s.hashes = true
 		s.summary, s.hashesAddress = "the same endpoint for each "+key, hash.GetConnectionProperties() != nil
 		s.route = forwarding(func(_ *generator, action *routev3.RouteAction, x *rule) {
 			action.HashPolicy = []*routev3.RouteAction_HashPolicy{hash}

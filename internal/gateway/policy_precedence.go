@@ -183,6 +183,9 @@ func (b *builder) checkMerge(own, inherited *policy) {
 
 // excludes repeats the rule of the schema for the settings of different policies.
 func (s *setting) excludes(other *setting) bool {
+	if s.prefersNearest() {
+		return other.hashes
+	}
 	return (s.name == policyapi.FeatureBasicAuth || s.name == policyapi.FeatureAPIKey) &&
 		(other.credentials != nil || other.name == policyapi.FeatureOIDC)
 }

@@ -20,11 +20,12 @@ func stickyTargetOption() option {
 	}
 }
 
+func isSticky(policy object) bool {
+	return get[string](policy, "loadBalancer", "consistentHash", "type") == "Cookie"
+}
+
 // stickyOption keeps each client on one target, by a session cookie that the proxies set.
 func stickyOption() option {
-	isSticky := func(policy object) bool {
-		return get[string](policy, "loadBalancer", "consistentHash", "type") == "Cookie"
-	}
 	return option{
 		fields: []string{"sticky"}, kind: traffic, path: "loadBalancer",
 		read: func(_ site, from object, to *wire.SiteSpec) { to.Sticky = isSticky(from) },

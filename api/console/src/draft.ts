@@ -25,6 +25,7 @@ const independent = {
   header: lines, request_header: lines, proxy_headers: { ...text, show: (mode = "set") => mode },
   allow: words, public: lines,
   rate_limit: text, max_body: text, idle_timeout: text, upgrade: words, health_check: text, sticky: flag, sticky_target: flag, compress: flag,
+  prefer: text,
 };
 
 const formats = {

@@ -82,7 +82,7 @@ function headers({ area, select }: Controls) {
   );
 }
 
-function traffic({ input, file, check }: Controls, draft: Draft, stored: Draft) {
+function traffic({ input, select, file, check }: Controls, draft: Draft, stored: Draft) {
   return (
     <>
       <div class="fields">
@@ -95,6 +95,7 @@ function traffic({ input, file, check }: Controls, draft: Draft, stored: Draft) 
         {input("upgrade", "Upgrade protocols", { placeholder: "WebSocket only" }, "Others to allow, such as spdy/3.1, separated by commas.")}
       </div>
       {input("split", "Split", { placeholder: "none" }, "Sends a share of the requests to other addresses or a service, as in 10%=10.0.0.9:3000.")}
+      {select("prefer", "Nearest endpoints of a service first", [["", "Off"], ["zone", "The proxy's zone, then its region"], ["region", "The proxy's region"]])}
       <div class="fields">{check("sticky", "Sticky sessions")}{check("compress", "Compress responses")}</div>
       {check("sticky_target", "Sticky sessions by address", "An alternative that moves no session when you add an address. Its cookie reveals the backend's address.")}
       {hasBackendTLS(draft, stored) && file("backend_ca", "CA of the addresses (optional)", "PEM certificates. By default, proxies use their system's CAs.")}

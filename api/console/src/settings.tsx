@@ -16,7 +16,7 @@ const labels: { [name in keyof SiteSpec]: string } = {
   auth_url: "Authentication URL", auth_signin: "Sign-in URL", forward_auth: "Forward authentication", forward_auth_header: "Copied headers",
   public: "Public paths", allow: "Allowed client addresses",
   rate_limit: "Rate limit", max_body: "Upload limit", idle_timeout: "Idle timeout", upgrade: "Upgrade protocols", health_check: "Health check",
-  sticky: "Sticky sessions", sticky_target: "Sticky sessions by address", compress: "Compression",
+  sticky: "Sticky sessions", sticky_target: "Sticky sessions by address", prefer: "Nearest endpoints first", compress: "Compression",
   backend_ca: "Own CA for backends", backend_insecure: "Unverified backend certificates", trusted_proxies: "Trusted proxies of the Gateway",
 };
 

@@ -27,6 +27,7 @@ func TestRequiredLevel(t *testing.T) {
 		{settings(`{"backendProtocol":"HTTPS"}`), fsm.LevelIngresses},
 		{settings(`{"rateLimit":{"burstFactor":5}}`), fsm.LevelIngresses},
 		{settings(`{"extAuth":{"url":"http://a/","requestRedirect":"/"}}`), fsm.LevelIngresses},
+		{settings(`{"prefer":"zone","standby":true}`), fsm.LevelNearest},
 		{settings(`{"redirect":true}`), fsm.LevelIngressParity},
 		{settings(`{"query":"a=b"}`), fsm.LevelIngressParity},
 		{settings(`{"dropQuery":true}`), fsm.LevelIngressParity},

@@ -9,9 +9,11 @@ import (
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	upstreamhttpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/envoy/encoded"
+	"github.com/org/envoy-control-plane/internal/envoy/nearest"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision"
 )
@@ -51,6 +53,13 @@ func (x *index) cluster(name string) *cluster {
 		addresses = []string{eds.ServiceName}
 	}
 	out.label = cmp.Or(list(addresses, ","), out.label)
+	if p, found := nearest.In(c.Metadata); found {
+		t[trait{Balancing, "locality preference"}] = string(p)
+		delete(c.Metadata.FilterMetadata, nearest.Namespace)
+		if proto.Size(c.Metadata) == 0 {
+			c.Metadata = nil
+		}
+	}
 	isGenerated := x.revision.IsGenerated(name)
 	if tls := new(tlsv3.UpstreamTlsContext); c.GetTransportSocket().GetTypedConfig().UnmarshalTo(tls) == nil {
 		t[trait{Protocol, "backend TLS"}] = encode(c.TransportSocket)
