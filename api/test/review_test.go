@@ -168,6 +168,10 @@ func harms(t *testing.T) []harm {
 			{"putSites", "", set(`"service":"db"`), reportedOnRequest},
 			{"changeFleet", "", `{"upsert":[` + eds("own", "db") + `]}`, reportedOnRequest},
 		}},
+		{"preference without localities", wire.CodePreferenceIneffective, func(*rig) {}, []harmfulWrite{
+			{"patchSite", "", `{"prefer":"zone"}`, reportedOnRequest},
+			{"putSites", "", set(`"service":"web","prefer":"region"`), reportedOnRequest},
+		}},
 		{"misnamed certificate", wire.CodeUnusableCertificate, secretAfter(misnamed), []harmfulWrite{
 			{"putSecret", "", misnamed, alwaysRefused},
 			{"putSecret", force, misnamed, alwaysReported},

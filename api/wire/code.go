@@ -107,21 +107,22 @@ const (
 	CodeBackendFailing Code = "backend_failing" // a new backend fails, but nothing that worked is lost, or only some of its addresses fail
 	CodeRedirectLoop   Code = "redirect_loop"   // a rule of an HTTPRoute redirects requests to their own URL
 
-	CodeSiteRemoved        Code = "site_removed"        // a rollback removes a site
-	CodeProtectionBypassed Code = "protection_bypassed" // a rule opens a second way to a protected path of the site's backend
-	CodeUnusableSecret     Code = "unusable_secret"     // a secret is not of the kind that its users need, or lacks a key that they read
-	CodeSecretReplaced     Code = "secret_replaced"     // a bundle replaces the value of a secret that was stored separately
-	CodeCredentialExposed  Code = "credential_exposed"  // a header value that viewers can read seems to be a credential
-	CodeUnusableEndpoints  Code = "unusable_endpoints"  // Envoy will reject the endpoints
-	CodeSharedService      Code = "shared_service"      // a fleet starts to use a service that another fleet uses, or whose operator wrote it
-	CodeChangeQueued       Code = "change_queued"       // a new revision waits until an overdue rollout has baked
-	CodePauseEnded         Code = "pause_ended"         // a new revision also rolls out the change of a paused rollout
-	CodeStepSkipped        Code = "step_skipped"        // the rollout skips a step, because its selector matches no available proxy
-	CodeProxiesUnrecorded  Code = "proxies_unrecorded"  // the rollout cannot protect proxies beyond the quota for their records
-	CodeOldTranslation     Code = "old_translation"     // a rollback restores resources that another version has generated
-	CodeRetranslated       Code = "retranslated"        // a change also updates resources that another version has generated
-	CodePathsChanged       Code = "paths_changed"       // converted Ingresses match other requests than before
-	CodeCertificatePending Code = "certificate_pending" // a name loses its valid certificate until its own is issued, because other fleets must not get the key
+	CodeSiteRemoved           Code = "site_removed"           // a rollback removes a site
+	CodeProtectionBypassed    Code = "protection_bypassed"    // a rule opens a second way to a protected path of the site's backend
+	CodeUnusableSecret        Code = "unusable_secret"        // a secret is not of the kind that its users need, or lacks a key that they read
+	CodeSecretReplaced        Code = "secret_replaced"        // a bundle replaces the value of a secret that was stored separately
+	CodeCredentialExposed     Code = "credential_exposed"     // a header value that viewers can read seems to be a credential
+	CodeUnusableEndpoints     Code = "unusable_endpoints"     // Envoy will reject the endpoints
+	CodeSharedService         Code = "shared_service"         // a fleet starts to use a service that another fleet uses, or whose operator wrote it
+	CodePreferenceIneffective Code = "preference_ineffective" // a preference for the nearest endpoints has no effect, or works badly
+	CodeChangeQueued          Code = "change_queued"          // a new revision waits until an overdue rollout has baked
+	CodePauseEnded            Code = "pause_ended"            // a new revision also rolls out the change of a paused rollout
+	CodeStepSkipped           Code = "step_skipped"           // the rollout skips a step, because its selector matches no available proxy
+	CodeProxiesUnrecorded     Code = "proxies_unrecorded"     // the rollout cannot protect proxies beyond the quota for their records
+	CodeOldTranslation        Code = "old_translation"        // a rollback restores resources that another version has generated
+	CodeRetranslated          Code = "retranslated"           // a change also updates resources that another version has generated
+	CodePathsChanged          Code = "paths_changed"          // converted Ingresses match other requests than before
+	CodeCertificatePending    Code = "certificate_pending"    // a name loses its valid certificate until its own is issued, because other fleets must not get the key
 )
 
 // The cluster cannot handle the request at the moment.
@@ -172,7 +173,7 @@ func (c Code) Status() int {
 		CodeBackendSuspect, CodeBackendFailing, CodeRevertedBefore, CodeRedirectLoop,
 		CodeSiteRemoved, CodeProtectionBypassed, CodeUnusableSecret, CodeSecretReplaced, CodeCredentialExposed,
 		CodeUnusableEndpoints, CodeChangeQueued, CodePauseEnded, CodeOldTranslation, CodeRetranslated, CodePathsChanged,
-		CodeStepSkipped, CodeProxiesUnrecorded, CodeCertificatePending, CodeSharedService,
+		CodePreferenceIneffective, CodeStepSkipped, CodeProxiesUnrecorded, CodeCertificatePending, CodeSharedService,
 		CodeLastMachine, CodeAddressConflict, CodeHostnameTaken, CodeProxyConnected, CodeWouldLoseQuorum, CodeLevelUnsupported, CodeNotFinalized,
 		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,
 		CodeRegistrationFailed, CodeGeneratedResource, CodeEnrolmentDisabled, CodeLoginDisabled, CodeProfileRunning,

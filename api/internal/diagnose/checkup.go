@@ -152,6 +152,7 @@ func (k *checkup) run(ctx context.Context, timeout time.Duration) {
 			t.checkSources()
 			t.checkProxies(ctx)
 			t.checkGRPCTargets(ctx)
+			t.checkPriorities(ctx)
 			t.checkRefusals()
 			t.checkRollouts(ctx)
 			t.addSites(ctx, k.service.deps.SiteHealth.Problems(ctx, k.st, t.tenant, t.view.HasRole))

@@ -50,6 +50,7 @@ var checks = [...]check{
 	{find: (*Review).missingKeys, policy: onRequest},
 	{find: (*Review).replacedSecrets, policy: onRequest},
 	{find: (*Review).unusableEndpoints, policy: onRequest},
+	{find: (*Review).ineffectivePreferences, policy: onRequest},
 	{find: (*Review).sharedServices, policy: onRequest},
 }
 
