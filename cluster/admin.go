@@ -13,8 +13,8 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 )
 
-// TransferLeadership makes a node the leader. If nodeID is empty, any voter will do. Config.PreferLeader
-// does not undo that before the next election.
+// TransferLeadership makes a node the leader. If nodeID is empty, any voter will do.
+// Config.PreferLeader does not undo that before the next election.
 func (n *Node) TransferLeadership(ctx context.Context, nodeID string) error {
 	return n.onLeader(ctx, func(ctx context.Context, c clusterpb.PeerClient) (*clusterpb.Outcome, error) {
 		return c.Transfer(ctx, &clusterpb.TransferRequest{NodeId: nodeID})

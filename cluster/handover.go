@@ -10,9 +10,9 @@ import (
 )
 
 // A leader that works may still be badly placed: a cut link keeps its changes from some nodes, or
-// another voter has Config.PreferLeader. Neither is urgent, so the successor must first show that it is
-// no worse in any way. It then has no reason to hand the leadership back, unless something changes.
-// If something keeps changing, the delays of handoverReason make the handovers rare.
+// another voter has Config.PreferLeader. Neither is urgent, so the successor must first show that
+// it is no worse in any way. It then has no reason to hand the leadership back, unless something
+// changes. If something keeps changing, the delays of handoverReason make the handovers rare.
 
 // handoverReason is a reason to hand over to a better placed voter.
 type handoverReason struct {
@@ -20,13 +20,13 @@ type handoverReason struct {
 	// evidence is how long the successor must have been fit, and have reached all nodes that the
 	// leader reaches.
 	evidence time.Duration
-	// firstDelay is the least time since the previous handover, for either reason. It doubles with each
-	// further one, up to maxDelay.
+	// firstDelay is the least time since the previous handover, for either reason. It doubles with
+	// each further one, up to maxDelay.
 	firstDelay, maxDelay time.Duration
 }
 
-// cutLink has the shorter delays, because some nodes get no changes in the meantime. So if a preferred
-// node's link flaps, the leadership stays away from that node for most of the time.
+// cutLink has the shorter delays, because some nodes get no changes in the meantime. So if a
+// preferred node's link flaps, the leadership stays away from that node for most of the time.
 func cutLink() handoverReason {
 	return handoverReason{
 		why:      "it reaches nodes that this node cannot reach",
@@ -53,8 +53,8 @@ func (r handoverReason) delayAfter(handovers uint32) time.Duration {
 // surveyEvery is the pause between two surveys. It is long enough for a whole round of probes.
 const surveyEvery = 2 * time.Second
 
-// watchSuccessors hands over to a better placed voter while this node leads. It has its own goroutine,
-// because a survey can take seconds.
+// watchSuccessors hands over to a better placed voter while this node leads. It has its own
+// goroutine, because a survey can take seconds.
 func (m *membership) watchSuccessors(ctx context.Context) error {
 	return m.n.WhileLeading(ctx, func(ctx context.Context, term uint64) error {
 		var evidence successorEvidence
@@ -116,8 +116,8 @@ func (m *membership) fitSince(round, previous *probeRound, now time.Time) map[st
 	return since
 }
 
-// isFitToLead reports whether a follower is a healthy voter that would keep the leadership. Apart from
-// the clock, which fitSince checks, every other reason for a handover must be ruled out here.
+// isFitToLead reports whether a follower is a healthy voter that would keep the leadership. Apart
+// from the clock, which fitSince checks, every other reason for a handover must be ruled out here.
 func isFitToLead(s serverStatus, leader string, infos map[string]*clusterpb.NodeInfo) bool {
 	info := infos[s.serverID]
 	votes := s.voter && s.willing && !s.leader
@@ -128,7 +128,8 @@ func isFitToLead(s serverStatus, leader string, infos map[string]*clusterpb.Node
 	if info.Draining || info.DiskFull || info.SnapshotUnreadable {
 		return false
 	}
-	// Each node that can forward writes to the leader must be able to forward them to its successor.
+	// Each node that can forward writes to the leader must be able to forward them to its
+	// successor.
 	return !slices.ContainsFunc(slices.Collect(maps.Values(infos)), func(other *clusterpb.NodeInfo) bool {
 		return slices.Contains(other.Unreachable, s.serverID) && !slices.Contains(other.Unreachable, leader)
 	})

@@ -12,21 +12,23 @@ import (
 // the longest delay.
 const forgetHandoversAfter = 2 * time.Hour
 
-// handoverHistory keeps a leader from undoing an operator's choice, and from handing over too often.
-// Only the leader changes it, and its probes copy it to the other nodes. It is not in the replicated
-// state, because its loss causes at most one early handover.
+// handoverHistory keeps a leader from undoing an operator's choice, and from handing over too
+// often. Only the leader changes it, and its probes copy it to the other nodes. It is not in the
+// replicated state, because its loss causes at most one early handover.
 type handoverHistory struct {
 	mu sync.Mutex
 	// term and revision are those of the newest message. Probes may overtake each other.
 	term, revision uint64
 	// chosenTerm is the last term whose leader an operator has chosen.
 	chosenTerm uint64
-	// count is the number of recent handovers to a better placed voter, and last the time of the newest.
+	// count is the number of recent handovers to a better placed voter, and last the time of the
+	// newest.
 	count uint32
 	last  time.Time
 }
 
-// choose records that an operator has chosen the leader of a term, and returns the previous such term.
+// choose records that an operator has chosen the leader of a term, and returns the previous such
+// term.
 func (h *handoverHistory) choose(term uint64) (before uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -35,15 +37,16 @@ func (h *handoverHistory) choose(term uint64) (before uint64) {
 	return before
 }
 
-// isChosen reports whether an operator has chosen the leader of a term, or is choosing its successor.
+// isChosen reports whether an operator has chosen the leader of a term, or is choosing its
+// successor.
 func (h *handoverHistory) isChosen(term uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return term <= h.chosenTerm
 }
 
-// admit reports whether a handover may be attempted now, and counts it if so. A failed attempt counts
-// too, because writes wait for it.
+// admit reports whether a handover may be attempted now, and counts it if so. A failed attempt
+// counts too, because writes wait for it.
 func (h *handoverHistory) admit(reason handoverReason, now time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

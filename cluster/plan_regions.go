@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// These rules of plan keep any one region from holding a quorum. They count the votes of servers that
-// are down, so an outage changes neither the rules that apply nor the number of voters.
+// These rules of plan keep any one region from holding a quorum. They count the votes of servers
+// that are down, so an outage changes neither the rules that apply nor the number of voters.
 
 // minRegions is the number of regions from which a cluster can survive the loss of any of them.
 const minRegions = 3
@@ -31,8 +31,8 @@ func (l serverList) spansRegions() bool {
 	return len(regions) >= minRegions
 }
 
-// growAcrossRegions promotes a node if that leads to the next odd number of voters. Three voters are
-// always better than fewer, but five only if no region holds a quorum of them.
+// growAcrossRegions promotes a node if that leads to the next odd number of voters. Three voters
+// are always better than fewer, but five only if no region holds a quorum of them.
 func (l serverList) growAcrossRegions() step {
 	voters, ready := l.voterSet(), l.candidates()
 	needed := 1 + len(voters)%2
@@ -110,8 +110,8 @@ func (l serverList) replaceAcrossRegions() step {
 }
 
 // balanceRegions promotes a node if exchanging it for a voter spreads the votes more evenly, and
-// demoteSurplus completes the exchange. The spread improves each time, so the process terminates. It
-// does nothing unless all voters are alive.
+// demoteSurplus completes the exchange. The spread improves each time, so the process terminates.
+// It does nothing unless all voters are alive.
 func (l serverList) balanceRegions() step {
 	voters, ready := l.voterSet(), l.candidates()
 	isUnsettled := func(s serverStatus) bool { return !s.alive || !s.willing || l.hasTwin(s) }
@@ -131,8 +131,9 @@ func (l serverList) balanceRegions() step {
 	return next
 }
 
-// shrinkCrowdedRegion begins to reduce five voters to three, one per region, if no exchange can take
-// the quorum from a region. Any member that is down or behind might allow such an exchange later.
+// shrinkCrowdedRegion begins to reduce five voters to three, one per region, if no exchange can
+// take the quorum from a region. Any member that is down or behind might allow such an exchange
+// later.
 func (l serverList) shrinkCrowdedRegion() step {
 	voters := l.voterSet()
 	region := voters.crowdedRegion()
@@ -205,7 +206,8 @@ func (v voterSet) compareSpread(other voterSet) int {
 	return cmp.Or(cmp.Compare(inRegion, otherInRegion), cmp.Compare(inZone, otherInZone))
 }
 
-// bestAddition returns the candidate that spreads the votes most evenly. There must be at least one.
+// bestAddition returns the candidate that spreads the votes most evenly. There must be at least
+// one.
 func (v voterSet) bestAddition(candidates []serverStatus) serverStatus {
 	return slices.MinFunc(candidates, func(a, b serverStatus) int {
 		return cmp.Or(v.with(a).compareSpread(v.with(b)), compareBool(b.preferred, a.preferred))

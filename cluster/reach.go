@@ -113,8 +113,8 @@ func (n *Node) logBlocked(before, now []string) {
 	}
 }
 
-// serversToCheck returns the leader, the servers whose last check failed, and the doubted ones. On a
-// voter, it adds the voters whose round-trip time is still uncertain, or all of them.
+// serversToCheck returns the leader, the servers whose last check failed, and the doubted ones. On
+// a voter, it adds the voters whose round-trip time is still uncertain, or all of them.
 func (n *Node) serversToCheck(rt *runtime, servers []raft.Server, leader string, allVoters bool) (due []raft.Server) {
 	self := n.ident.ServerID()
 	voting := slices.Contains(voterIDs(servers), self)
@@ -252,8 +252,8 @@ func (r *reach) noteCall(serverID string) {
 	}
 }
 
-// doubt has a server checked in the next round. Nodes do not check all others regularly, because that
-// traffic would grow with the square of their number.
+// doubt has a server checked in the next round. Nodes do not check all others regularly, because
+// that traffic would grow with the square of their number.
 func (r *reach) doubt(serverID string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 )
 
 // The leader records the members' regions in the replicated state, so that its successors know the
-// region of a node that is down. Below fsm.LevelRegions, an older leader could erase that record and
-// undo the placement, so regions are neither recorded nor used for voters.
+// region of a node that is down. Below fsm.LevelRegions, an older leader could erase that record
+// and undo the placement, so regions are neither recorded nor used for voters.
 
 // recordedRegion returns the region that the cluster remembers for a server, "" for none.
 func recordedRegion(st *fsm.State, serverID string) string {
@@ -20,7 +20,8 @@ func recordedRegion(st *fsm.State, serverID string) string {
 	return ""
 }
 
-// regionOf returns the region by which a server is placed. info is nil if the server has not responded.
+// regionOf returns the region by which a server is placed. info is nil if the server has not
+// responded.
 func regionOf(st *fsm.State, serverID string, info *clusterpb.NodeInfo) string {
 	if info == nil || st.FeatureLevel() < fsm.LevelRegions {
 		return recordedRegion(st, serverID)

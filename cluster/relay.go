@@ -19,12 +19,12 @@ import (
 // slowQuery is how long a node waits for a response before it checks its link to the peer.
 const slowQuery = 500 * time.Millisecond
 
-// errNotRelayed means that there is no leader to ask, that it cannot reach the peer either, or that it
-// is too old to try.
+// errNotRelayed means that there is no leader to ask, that it cannot reach the peer either, or that
+// it is too old to try.
 var errNotRelayed = status.Error(codes.Unavailable, "the query cannot be passed through the leader")
 
-// ask sends a query to another server. It tries the second route only if the first one is unavailable,
-// so a server that is merely slow gets the query once.
+// ask sends a query to another server. It tries the second route only if the first one is
+// unavailable, so a server that is merely slow gets the query once.
 func (n *Node) ask(ctx context.Context, rt *runtime, serverID string, req *clusterpb.QueryRequest) (*clusterpb.QueryReply, error) {
 	ctx, end := peerwait.Begin(ctx, serverID)
 	defer end()
@@ -79,9 +79,9 @@ func (n *Node) askThroughLeader(ctx context.Context, rt *runtime, serverID strin
 	return reply.Relayed, nil
 }
 
-// relay passes a query on to a member, and returns nil if that does not respond. A query takes at most
-// one such hop. A server that has missed the leader's last probe is not asked, so that a dead node
-// costs the caller no more time than without a relay.
+// relay passes a query on to a member, and returns nil if that does not respond. A query takes at
+// most one such hop. A server that has missed the leader's last probe is not asked, so that a dead
+// node costs the caller no more time than without a relay.
 func (n *Node) relay(ctx context.Context, serverID string, req *clusterpb.QueryRequest) *clusterpb.QueryReply {
 	rt := n.rt.Load()
 	if rt == nil || req.GetRelay() != nil || !n.isMember(serverID) {

@@ -17,8 +17,8 @@ import (
 	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
-// simLayout has one word per host: its region, or "-" for none, and then "*" for a preferred leader. A
-// change takes effect when the host restarts.
+// simLayout has one word per host: its region, or "-" for none, and then "*" for a preferred
+// leader. A change takes effect when the host restarts.
 type simLayout struct {
 	mu    sync.Mutex
 	words []string
@@ -228,7 +228,8 @@ func (s *simulation) checkPlacement(regions []string) error {
 		if n == nil || !n.cfg.PreferLeader || len(voters) != wantedVoters(regions) {
 			return false
 		}
-		// The regions are sorted, so one with a quorum would fill more than half of the positions in a row.
+		// The regions are sorted, so one with a quorum would fill more than half of the positions
+		// in a row.
 		for i, region := range voters[len(voters)/2:] {
 			if region == voters[i] {
 				return false
@@ -237,7 +238,8 @@ func (s *simulation) checkPlacement(regions []string) error {
 		next := n.membership.next.Load()
 		return next != nil && next.change == nothing
 	}
-	// The schedules are too short for more than three handovers, which delay the next by four minutes.
+	// The schedules are too short for more than three handovers, which delay the next by four
+	// minutes.
 	for began := time.Now(); !isPlaced(); time.Sleep(time.Second) {
 		if time.Since(began) > 5*time.Minute {
 			return fmt.Errorf("the voters stay in %s, and %s leads", s.voterRegions(), s.target(simLeader).id)
@@ -246,7 +248,8 @@ func (s *simulation) checkPlacement(regions []string) error {
 	return s.staysQuiet(70 * time.Second) // longer than the evidence for any handover
 }
 
-// TestSimulationWithRegions is like TestSimulation, and also checks that voters and leadership settle.
+// TestSimulationWithRegions is like TestSimulation, and also checks that voters and leadership
+// settle.
 func TestSimulationWithRegions(t *testing.T) {
 	for seed := range (short.Tiers{Quick: 1, Race: 1, Full: 4, Soak: 200}).Seeds(t) {
 		t.Run("seed="+strconv.FormatUint(seed, 10), func(t *testing.T) {

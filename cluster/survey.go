@@ -104,7 +104,8 @@ func (r *probeRound) reaches(serverID string) bool {
 	return info != nil && !info.OutOfRaft || slices.Contains(r.transferring, serverID)
 }
 
-// successorEvidence is what consecutive surveys of one term have shown. It has no clock and does no I/O.
+// successorEvidence is what consecutive surveys of one term have shown. It has no clock and does no
+// I/O.
 type successorEvidence struct {
 	last time.Time // of the newest survey
 	// voters are those that have reached every server that the leader reaches, by server id.
@@ -117,8 +118,8 @@ type voterEvidence struct {
 	extra map[string]time.Time
 }
 
-// add records a survey and the leader's probes around it. A voter need not have reached a server that
-// stopped or started between those, so a node in a crash loop does not prevent a handover.
+// add records a survey and the leader's probes around it. A voter need not have reached a server
+// that stopped or started between those, so a node in a crash loop does not prevent a handover.
 func (e *successorEvidence) add(s survey, before, after *probeRound) {
 	previous := e.voters
 	if s.at.Sub(e.last) > maxSurveyGap {
@@ -147,15 +148,16 @@ func (e *successorEvidence) add(s survey, before, after *probeRound) {
 	}
 }
 
-// hasShown reports whether a voter has been fit and no worse connected than the leader for long enough.
+// hasShown reports whether a voter has been fit and no worse connected than the leader for long
+// enough.
 func (e *successorEvidence) hasShown(voter string, round *probeRound, d time.Duration) bool {
 	evidence, covers := e.voters[voter]
 	fitSince, isFit := round.fitSince[voter]
 	return covers && isFit && e.last.Sub(evidence.since) >= d && e.last.Sub(fitSince) >= d
 }
 
-// bridge returns the voter that reaches the most nodes beyond the leader's, "" for none. Among equals,
-// it picks a preferred leader, which saves a second handover.
+// bridge returns the voter that reaches the most nodes beyond the leader's, "" for none. Among
+// equals, it picks a preferred leader, which saves a second handover.
 func (e *successorEvidence) bridge(round *probeRound) (successor string) {
 	needed, most := cutLink().evidence, 0
 	for _, s := range round.statuses {
