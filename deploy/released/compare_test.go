@@ -3,6 +3,7 @@ package released_test
 import (
 	"encoding/json"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -78,11 +79,27 @@ func (c comparison) differences(now object) []string {
 	case "expiries":
 		c.ageExpiries(old, now)
 	}
+	if strings.Contains(c.path, "/audit?") {
+		c.dropNewAuditEntries(old, now)
+	}
 	if strings.HasSuffix(c.path, "/traffic") {
 		eachPair(old, now, dropMetricsHint)
 	}
 	c.in.settle(c.path, old, now)
 	return released.Missing(old, now)
+}
+
+// dropNewAuditEntries removes the test's own actions from the audit log, such as finalizing. It also
+// removes bindings and tokens from a tenant's log, if the recorded release did not list them. They
+// are that log's only entries without a tenant.
+func (c comparison) dropNewAuditEntries(old, now object) {
+	hasNoTenant := func(entry object) bool { return entry["tenant"] == "" }
+	lackedGrants := strings.HasPrefix(c.path, tenantsPath) && !slices.ContainsFunc(children(old, "items"), hasNoTenant)
+	setItems(now, slices.DeleteFunc(children(now, "items"), func(entry object) bool {
+		when := at(entry["at"])
+		isOwn := when.After(c.started) && when.Before(c.received)
+		return isOwn || lackedGrants && hasNoTenant(entry)
+	}))
 }
 
 // dropMetricsHint keeps the cause in a reason, without the advice, which names the flags of its release.
