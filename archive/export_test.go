@@ -29,10 +29,6 @@ func (a *Archive) Explain(ctx context.Context, report, tenant string, query wire
 	}
 	var plan []string
 	err := a.read(ctx, tenant, func(ctx context.Context, r *reading) error {
-		extents, err := r.extents(ctx)
-		if err != nil {
-			return err
-		}
 		below, asOf := eventCursor{At: q.Until}, time.Date(2026, 7, 1, 6, 0, 0, 0, time.UTC)
 		var sql string
 		var args []any
@@ -45,10 +41,10 @@ func (a *Archive) Explain(ctx context.Context, report, tenant string, query wire
 			sql, args = q.rejections(r, rejectionCursor{})
 		case "proxies":
 			q.Interval = "day"
-			sql, args = q.presence(r, extents, "build", asOf, presenceCursor{})
+			sql, args = q.presence(r, "build", asOf, presenceCursor{})
 		case "availability":
 			q.Interval = "month"
-			sql, args = q.presence(r, extents, "fleet", asOf, presenceCursor{})
+			sql, args = q.presence(r, "fleet", asOf, presenceCursor{})
 		case "metrics":
 			q.Interval, q.Group = "hour", "fleet"
 			m := &metricsReader{

@@ -184,11 +184,15 @@ type querier interface {
 
 // readLineage returns the spans that lead to a timeline, as far as a sequence in
 // it, newest first.
-func readLineage(ctx context.Context, q querier, here timeline, through uint64) (spans []span, err error) {
+func readLineage(ctx context.Context, q querier, here timeline, through uint64) ([]span, error) {
 	rows, err := q.Query(ctx, lineage, here.clusterID, here.epoch, int64(through))
 	if err != nil {
 		return nil, err
 	}
+	return collectSpans(rows)
+}
+
+func collectSpans(rows pgx.Rows) (spans []span, err error) {
 	var sp span
 	var first, last int64
 	_, err = pgx.ForEachRow(rows, []any{&sp.clusterID, &sp.epoch, &first, &last}, func() error {

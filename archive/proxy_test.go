@@ -1,6 +1,7 @@
 package archive_test
 
 import (
+	"bytes"
 	"net"
 	"net/url"
 	"sync"
@@ -16,6 +17,8 @@ type proxy struct {
 	// left is how many bytes still get to Postgres; negative: all.
 	left   atomic.Int64
 	closed chan struct{}
+	// roundTrips counts the messages ReadyForQuery, each of which ends a round trip.
+	roundTrips atomic.Int64
 
 	mu     sync.Mutex
 	target string
@@ -77,6 +80,9 @@ func (p *proxy) pipe(to, from net.Conn, left *atomic.Int64) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buf)
+		if left == nil {
+			p.roundTrips.Add(int64(bytes.Count(buf[:n], []byte("Z\x00\x00\x00\x05"))))
+		}
 		silent := false
 		if left != nil && left.Load() >= 0 {
 			silent = left.Add(-int64(n)) < 0

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/org/envoy-control-plane/archive/internal/readpool"
 	"github.com/org/envoy-control-plane/fsm"
 )
 
@@ -28,9 +29,17 @@ SET LOCAL idle_in_transaction_session_timeout = '30s'`
 // few matches, as it does while a filter's index is missing, it would read and sort them all.
 const beginPage = beginLookup + "; SET LOCAL enable_sort = off;" + plannerSettings
 
-// onPool runs f in a transaction on the read URL, within Timeout. Every error becomes a refusal.
-// If the connection is lost, f runs again, so it must discard the results of an earlier call.
+// onPool runs f in a transaction on the read URL; see onConnection.
 func (a *Archive) onPool(ctx context.Context, beginQuery string, f func(context.Context, pgx.Tx) error) error {
+	return a.onConnection(ctx, func(ctx context.Context, conn *pgx.Conn) error {
+		return pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: beginQuery}, func(tx pgx.Tx) error { return f(ctx, tx) })
+	})
+}
+
+// onConnection runs f on the read URL, within Timeout, and ends the transaction that f has left open.
+// Every error becomes a refusal. If the connection is lost, f runs again, so it must discard the results
+// of an earlier call.
+func (a *Archive) onConnection(ctx context.Context, f readpool.Query) error {
 	a.mu.Lock()
 	pool := a.pool
 	a.mu.Unlock()
@@ -40,7 +49,12 @@ func (a *Archive) onPool(ctx context.Context, beginQuery string, f func(context.
 	ctx, cancel := context.WithTimeout(ctx, a.cfg.Timeout)
 	defer cancel()
 	err := pool.Read(ctx, func(ctx context.Context, conn *pgx.Conn) error {
-		return pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: beginQuery}, func(tx pgx.Tx) error { return f(ctx, tx) })
+		err := f(ctx, conn)
+		if conn.PgConn().TxStatus() != noTransaction {
+			// It has only read, so a failure changes no result. The pool then discards the connection.
+			_, _ = conn.Exec(ctx, "COMMIT")
+		}
+		return err
 	})
 	if err == nil || fsm.CodeOf(err) != "" {
 		return err
@@ -55,6 +69,9 @@ func (a *Archive) onPool(ctx context.Context, beginQuery string, f func(context.
 	}
 	return fmt.Errorf("%w: %w", fsm.Refusal(fsm.CodeUnavailable, "the archive database is unavailable"), err)
 }
+
+// noTransaction is the status of an idle connection in the Postgres protocol.
+const noTransaction = 'I'
 
 const timeoutDetail = "the archive query timed out; select a shorter time range, or try again later"
 

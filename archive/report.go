@@ -4,13 +4,13 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/archive/internal/readpool"
 	"github.com/org/envoy-control-plane/fsm"
 )
 
@@ -68,9 +68,11 @@ func newReport[T any](q *reportQuery) *wire.Report[T] {
 
 // reading is the transaction of one report. It sees the database at one moment.
 type reading struct {
-	tx    pgx.Tx
+	tx    querier
 	st    *fsm.State
 	spans []span
+	// extents are those of the spans, in their order.
+	extents []extent
 }
 
 // beginReading opens it. The output formats matter if the URL makes the driver read values as text.
@@ -80,19 +82,51 @@ SET LOCAL idle_in_transaction_session_timeout = '30s';
 SET LOCAL bytea_output = hex;
 SET LOCAL extra_float_digits = 3;` + plannerSettings
 
-// read runs f in one transaction on the read URL, see onPool. The spans are those of a tenant's
+// read runs f in one transaction on the read URL, see onConnection. The spans are those of a tenant's
 // own history.
 func (a *Archive) read(ctx context.Context, tenant string, f func(context.Context, *reading) error) error {
-	return a.onPool(ctx, beginReading, func(ctx context.Context, tx pgx.Tx) error {
-		r := &reading{tx: tx, st: a.cluster.State()}
-		var err error
-		r.spans, err = presentLineage(ctx, tx, r.st)
-		if err != nil {
+	return a.onConnection(ctx, func(ctx context.Context, conn *pgx.Conn) error {
+		r := &reading{tx: conn, st: a.cluster.State()}
+		if err := r.begin(ctx, conn); err != nil {
 			return err
 		}
 		dropBelow(r.spans, firstOf(r.st, tenant))
 		return f(ctx, r)
 	})
+}
+
+// selectExtents selects how far the timelines of a lineage are digested.
+const selectExtents = `
+SELECT cluster, epoch, d.seq, d.at, d.first_at FROM (` + lineage + `) l JOIN archive_digests d USING (cluster, epoch)`
+
+// begin opens the transaction, and reads the spans and their extents. That normally takes one round trip.
+func (r *reading) begin(ctx context.Context, conn *pgx.Conn) error {
+	here := timeline{r.st.Identity().GetClusterId(), r.st.Identity().GetEpoch()}
+	args := []any{here.clusterID, here.epoch, int64(maxSeq)}
+	extents := map[timeline]extent{}
+	var b readpool.Batch
+	b.Exec(beginReading)
+	b.Query(lineage, args, func(rows pgx.Rows) (err error) {
+		r.spans, err = collectSpans(rows)
+		return err
+	})
+	b.Query(selectExtents, args, func(rows pgx.Rows) error {
+		var t timeline
+		var e extent
+		_, err := pgx.ForEachRow(rows, []any{&t.clusterID, &t.epoch, &e.seq, &e.at, &e.first}, func() error {
+			extents[t] = e
+			return nil
+		})
+		return err
+	})
+	marks := here.queueMarks(&b, r.st, conn)
+	if err := b.Send(ctx, conn); err != nil {
+		return err
+	}
+	for _, sp := range r.spans {
+		r.extents = append(r.extents, extents[sp.timeline])
+	}
+	return dropReverted(ctx, r.spans, r.st, marks)
 }
 
 // spanArrays are the spans as parameters.
@@ -108,21 +142,6 @@ func (r *reading) spanArrays() (clusters, epochs []string, first, through []int6
 type extent struct {
 	position
 	first time.Time
-}
-
-// extents are those of the spans, in their order.
-func (r *reading) extents(ctx context.Context) ([]extent, error) {
-	out := make([]extent, len(r.spans))
-	for i, sp := range r.spans {
-		var seq int64
-		err := r.tx.QueryRow(ctx, `SELECT seq, at, first_at FROM archive_digests WHERE cluster = $1 AND epoch = $2`,
-			sp.clusterID, sp.epoch).Scan(&seq, &out[i].at, &out[i].first)
-		if err != nil && !errors.Is(err, pgx.ErrNoRows) {
-			return nil, err
-		}
-		out[i].seq = uint64(seq)
-	}
-	return out, nil
 }
 
 // asOf is the time up to which the digest is complete: that of the first event that it

@@ -63,31 +63,31 @@ func (r *reading) restores(ctx context.Context, q *reportQuery, next string) ([]
 	if err := errors.Join(decodeCursor(q.Cursor, &newest), decodeCursor(next, &oldest)); err != nil {
 		return nil, err
 	}
-	var out []wire.ReportedRestore
-	for _, sp := range r.spans {
-		first, through := max(sp.first, oldest.Seq), min(sp.through, newest.Seq)
-		if first > through {
-			continue
-		}
-		rows, err := r.tx.Query(ctx, `SELECT seq, log_index, at, by FROM fleet_events
-			WHERE cluster = $1 AND epoch = $2 AND tenant = '' AND kind = 'state_restored'
-			AND seq BETWEEN $3 AND $4 AND at >= $5 AND at < $6 ORDER BY seq DESC`,
-			sp.clusterID, sp.epoch, int64(first), int64(through), q.Since, q.Until)
-		if err != nil {
-			return nil, err
-		}
-		var restore wire.ReportedRestore
-		_, err = pgx.ForEachRow(rows, []any{&restore.Seq, &restore.Index, &restore.At, &restore.By}, func() error {
-			restore.At = restore.At.UTC()
-			out = append(out, restore)
-			return nil
-		})
-		if err != nil {
-			return nil, err
-		}
+	if len(r.spans) == 0 {
+		return nil, nil
 	}
-	return out, nil
+	clusters, epochs, first, through := r.spanArrays()
+	rows, err := r.tx.Query(ctx, selectRestores, clusters, epochs, first, through, int64(oldest.Seq), int64(newest.Seq), q.Since, q.Until)
+	if err != nil {
+		return nil, err
+	}
+	var out []wire.ReportedRestore
+	var restore wire.ReportedRestore
+	_, err = pgx.ForEachRow(rows, []any{&restore.Seq, &restore.Index, &restore.At, &restore.By}, func() error {
+		restore.At = restore.At.UTC()
+		out = append(out, restore)
+		return nil
+	})
+	return out, err
 }
+
+// selectRestores selects the restores of all spans, between the sequences $5 and $6.
+const selectRestores = `
+SELECT e.seq, e.log_index, e.at, e.by
+FROM unnest($1::text[], $2::text[], $3::bigint[], $4::bigint[]) WITH ORDINALITY AS s (cluster, epoch, first, through, depth)
+JOIN fleet_events e ON e.cluster = s.cluster AND e.epoch = s.epoch AND e.seq BETWEEN s.first AND s.through
+WHERE e.tenant = '' AND e.kind = 'state_restored' AND e.seq BETWEEN $5 AND $6 AND e.at >= $7 AND e.at < $8
+ORDER BY s.depth, e.seq DESC`
 
 func (q *reportQuery) changes(sp span, below eventCursor, limit int) (string, []any) {
 	args := []any{

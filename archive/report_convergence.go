@@ -45,11 +45,8 @@ func (a *Archive) Convergence(ctx context.Context, tenant string, query wire.Rep
 	}
 	out := newReport[wire.ReportedConvergence](q)
 	err := a.read(ctx, tenant, func(ctx context.Context, r *reading) error {
-		extents, err := r.extents(ctx)
-		if err != nil {
-			return err
-		}
-		out.AsOf = r.asOf(extents)
+		out.AsOf = r.asOf(r.extents)
+		var err error
 		out.Items, out.Next, err = eachSpan(r, q, func(sp span, below eventCursor, limit int) ([]placed[wire.ReportedConvergence], error) {
 			sql, args := q.convergence(sp, below, limit)
 			rows, err := r.tx.Query(ctx, sql, args...)

@@ -114,21 +114,20 @@ func reportPresence[T any](ctx context.Context, a *Archive, q *reportQuery, by s
 	err := a.read(ctx, q.tenant, func(ctx context.Context, r *reading) error {
 		out.Items, out.Next = out.Items[:0], ""
 		last := start
-		extents, err := r.extents(ctx)
-		if err != nil || len(extents) == 0 {
-			return err
+		if len(r.extents) == 0 {
+			return nil
 		}
-		out.AsOf = r.asOf(extents)
+		out.AsOf = r.asOf(r.extents)
 		if q.skipFormerTenant(r.st); dayOf(q.Since).Before(q.Since) { // the sums of a day cannot be divided
 			q.Since = dayOf(q.Since).AddDate(0, 0, 1)
 		}
-		sql, args := q.presence(r, extents, by, out.AsOf, last)
+		sql, args := q.presence(r, by, out.AsOf, last)
 		rows, err := r.tx.Query(ctx, sql, args...)
 		if err != nil {
 			return err
 		}
 		from, to := q.Since, q.Until
-		if first := extents[len(extents)-1].first; from.Before(first) {
+		if first := r.extents[len(r.extents)-1].first; from.Before(first) {
 			from = first.UTC()
 		}
 		if out.AsOf.Before(to) {
@@ -151,15 +150,15 @@ func reportPresence[T any](ctx context.Context, a *Archive, q *reportQuery, by s
 	return out, err
 }
 
-func (q *reportQuery) presence(r *reading, extents []extent, name string, asOf time.Time, last presenceCursor) (string, []any) {
+func (q *reportQuery) presence(r *reading, name string, asOf time.Time, last presenceCursor) (string, []any) {
 	var clusters, epochs []string
 	var before []time.Time
 	for i, sp := range r.spans {
 		// If the parent lived on after the branch, the day of the branch does not
 		// count: its sums cannot be divided.
 		end := q.Until
-		if i > 0 && extents[i].seq > sp.through {
-			end = dayOf(extents[i-1].first)
+		if i > 0 && r.extents[i].seq > sp.through {
+			end = dayOf(r.extents[i-1].first)
 		}
 		clusters, epochs, before = append(clusters, sp.clusterID), append(epochs, sp.epoch), append(before, end)
 	}

@@ -42,11 +42,7 @@ func (a *Archive) Rejections(ctx context.Context, tenant string, query wire.Repo
 	err := a.read(ctx, tenant, func(ctx context.Context, r *reading) error {
 		out.Items, out.Next = out.Items[:0], ""
 		last := start
-		extents, err := r.extents(ctx)
-		if err != nil {
-			return err
-		}
-		out.AsOf = r.asOf(extents)
+		out.AsOf = r.asOf(r.extents)
 		sql, args := q.rejections(r, last)
 		rows, err := r.tx.Query(ctx, sql, args...)
 		if err != nil {

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/org/envoy-control-plane/archive/internal/readpool"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/divergence"
 )
@@ -84,35 +86,64 @@ func (t timeline) marks(q querier) divergence.Marks {
 		if err != nil {
 			return nil, err
 		}
-		marks, err := pgx.CollectRows(rows, pgx.RowToStructByPos[divergence.Mark])
-		for i := range marks {
-			// An ID that clean has changed cannot be compared. The query cannot test for that,
-			// because not every encoding has U+FFFD.
-			if strings.Contains(marks[i].RequestID, "\uFFFD") {
-				marks[i].RequestID = ""
-			}
-		}
-		return marks, err
+		return collectMarks(rows)
 	}
 }
 
-// presentLineage returns the spans of a state's history, newest first. Between a revert and the new
-// epoch, the stored events of the state's own epoch count only as far as the state shares them.
+func collectMarks(rows pgx.Rows) ([]divergence.Mark, error) {
+	marks, err := pgx.CollectRows(rows, pgx.RowToStructByPos[divergence.Mark])
+	for i := range marks {
+		// An ID that clean has changed cannot be compared. The query cannot test for that,
+		// because not every encoding has U+FFFD.
+		if strings.Contains(marks[i].RequestID, "\uFFFD") {
+			marks[i].RequestID = ""
+		}
+	}
+	return marks, err
+}
+
+// queueMarks adds the marks that a comparison with a state normally needs to a batch. Once the batch has
+// been sent, the returned reader queries only for other marks.
+func (t timeline) queueMarks(b *readpool.Batch, st *fsm.State, q querier) divergence.Marks {
+	from, through := divergence.UsualRange(st)
+	if !st.Archive().GetEnabled() || from > through {
+		return t.marks(q)
+	}
+	var queued []divergence.Mark
+	b.Query(selectMarks, []any{t.clusterID, t.epoch, int64(from), int64(through)}, func(rows pgx.Rows) (err error) {
+		queued, err = collectMarks(rows)
+		return err
+	})
+	return func(ctx context.Context, first, last uint64) ([]divergence.Mark, error) {
+		if first < from || last > through {
+			return t.marks(q)(ctx, first, last)
+		}
+		return slices.DeleteFunc(slices.Clone(queued), func(m divergence.Mark) bool { return m.Seq < first || m.Seq > last }), nil
+	}
+}
+
+// presentLineage returns the spans of a state's history, newest first.
 func presentLineage(ctx context.Context, q querier, st *fsm.State) ([]span, error) {
 	here := timeline{st.Identity().GetClusterId(), st.Identity().GetEpoch()}
 	spans, err := readLineage(ctx, q, here, maxSeq)
-	if err != nil || len(spans) == 0 {
-		return spans, err
+	if err != nil {
+		return nil, err
 	}
-	if !st.Archive().GetEnabled() {
-		return spans, nil // no writer acknowledges events or starts an epoch
+	return spans, dropReverted(ctx, spans, st, here.marks(q))
+}
+
+// dropReverted shortens the newest span. Between a revert and the new epoch, the stored events of the
+// state's own epoch count only as far as the state shares them.
+func dropReverted(ctx context.Context, spans []span, st *fsm.State, marks divergence.Marks) error {
+	if len(spans) == 0 || !st.Archive().GetEnabled() {
+		return nil // no writer acknowledges events or starts an epoch
 	}
 	own := &spans[0]
-	found, err := divergence.Compare(ctx, st, divergence.Cursor{Start: own.first - 1, Seq: own.through}, here.marks(q))
+	found, err := divergence.Compare(ctx, st, divergence.Cursor{Start: own.first - 1, Seq: own.through}, marks)
 	if found.Diverged {
 		own.through = found.Shared
 	}
-	return spans, err
+	return err
 }
 
 // noticeFor is how long the status reports a revert. The event state_reverted is permanent.

@@ -2,12 +2,12 @@ package archive
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/archive/internal/readpool"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
@@ -67,37 +67,36 @@ func (a *Archive) noteError(err error) {
 const MaxDefaultRows = 10_000
 
 // Inventory describes what is stored of this cluster, and of all that share the
-// database, on the read URL.
+// database, on the read URL. It takes one round trip, because the node may be far from Postgres.
 func (a *Archive) Inventory(ctx context.Context) (*wire.ArchiveDatabase, error) {
-	out := &wire.ArchiveDatabase{}
-	err := a.onPool(ctx, beginLookup, func(ctx context.Context, tx pgx.Tx) (err error) {
-		out.Tables = nil
-		out.MissingIndexes = nil
+	var out *wire.ArchiveDatabase
+	err := a.onConnection(ctx, func(ctx context.Context, conn *pgx.Conn) error {
+		out = &wire.ArchiveDatabase{Tables: make([]wire.ArchiveTable, len(inventoried()))}
 		id := a.cluster.State().Identity()
-		here := timeline{id.GetClusterId(), id.GetEpoch()}
-		if out.Cursor, out.ReportsAsOf, err = readCursor(ctx, tx, here); err != nil {
-			return err
-		}
-		err = tx.QueryRow(ctx, `SELECT count(*), coalesce(sum(to_seq - from_seq + 1), 0), max(noticed_at) AT TIME ZONE 'UTC',
-			(SELECT count(*) FROM archive_quarantine) FROM archive_gaps`).Scan(&out.Gaps, &out.GapEvents, &out.LastGapAt, &out.Quarantined)
-		if err != nil {
-			return err
-		}
-		for _, name := range inventoried() {
-			t := wire.ArchiveTable{Name: name}
-			if t.Partitions, err = readPartitions(ctx, tx, name); err != nil {
+		var b readpool.Batch
+		b.Exec(beginLookup)
+		b.Query(selectCursor, []any{id.GetClusterId(), id.GetEpoch()}, func(rows pgx.Rows) error { return scanCursor(rows, out) })
+		b.QueryRow(selectLosses, nil, &out.Gaps, &out.GapEvents, &out.LastGapAt, &out.Quarantined)
+		for i, name := range inventoried() {
+			t := &out.Tables[i]
+			t.Name = name
+			b.Query(selectPartitions, []any{name}, func(rows pgx.Rows) (err error) {
+				t.Partitions, err = collectPartitions(rows, name)
 				return err
-			}
-			if t.DefaultRows, err = countDefault(ctx, tx, name); err != nil {
-				return err
-			}
-			out.Tables = append(out.Tables, t)
+			})
+			b.QueryRow(countDefaultRows(name), []any{MaxDefaultRows}, &t.DefaultRows)
 		}
-		missing, err := missingFilterIndexes(ctx, tx.Conn())
-		for _, index := range missing {
-			out.MissingIndexes = append(out.MissingIndexes, index.Name)
+		for _, index := range filterIndexes {
+			sql, args := index.UnindexedPartitionsQuery()
+			b.Query(sql, args, func(rows pgx.Rows) error {
+				if rows.Next() {
+					out.MissingIndexes = append(out.MissingIndexes, index.Name)
+				}
+				return rows.Err()
+			})
 		}
-		return err
+		b.Exec("COMMIT")
+		return b.Send(ctx, conn)
 	})
 	if err != nil {
 		return nil, err
@@ -105,20 +104,24 @@ func (a *Archive) Inventory(ctx context.Context) (*wire.ArchiveDatabase, error) 
 	return out, nil
 }
 
-// readCursor returns how far a timeline is stored, and until when it is digested;
-// nil while it is not.
-func readCursor(ctx context.Context, q querier, here timeline) (*wire.ArchiveCursor, *time.Time, error) {
+const selectLosses = `
+SELECT count(*), coalesce(sum(to_seq - from_seq + 1), 0), max(noticed_at) AT TIME ZONE 'UTC',
+    (SELECT count(*) FROM archive_quarantine)
+FROM archive_gaps`
+
+// selectCursor selects how far a timeline is stored, and until when it is digested.
+const selectCursor = `
+SELECT c.seq, c.term, c.node, c.updated_at AT TIME ZONE 'UTC', d.at AT TIME ZONE 'UTC'
+FROM archive_cursor c LEFT JOIN archive_digests d USING (cluster, epoch) WHERE cluster = $1 AND epoch = $2`
+
+// scanCursor reads the row of selectCursor, if there is one.
+func scanCursor(rows pgx.Rows, out *wire.ArchiveDatabase) error {
 	var c wire.ArchiveCursor
-	var seq, term int64
-	var digested *time.Time
-	err := q.QueryRow(ctx, `SELECT c.seq, c.term, c.node, c.updated_at AT TIME ZONE 'UTC', d.at AT TIME ZONE 'UTC' FROM archive_cursor c
-		LEFT JOIN archive_digests d USING (cluster, epoch) WHERE cluster = $1 AND epoch = $2`,
-		here.clusterID, here.epoch).Scan(&seq, &term, &c.Node, &c.UpdatedAt, &digested)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return nil, nil, nil
-	}
-	c.Seq, c.Term = uint64(seq), uint64(term)
-	return &c, digested, err
+	_, err := pgx.ForEachRow(rows, []any{&c.Seq, &c.Term, &c.Node, &c.UpdatedAt, &out.ReportsAsOf}, func() error {
+		out.Cursor = &c
+		return nil
+	})
+	return err
 }
 
 // The number of rows is an estimate. For a partition that was never analysed it comes from
@@ -132,11 +135,7 @@ SELECT c.relname::text, pg_total_relation_size(c.oid), CASE
 FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid
 WHERE i.inhparent = $1::text::regclass ORDER BY 1`
 
-func readPartitions(ctx context.Context, q querier, table string) ([]wire.ArchivePartition, error) {
-	rows, err := q.Query(ctx, selectPartitions, table)
-	if err != nil {
-		return nil, err
-	}
+func collectPartitions(rows pgx.Rows, table string) ([]wire.ArchivePartition, error) {
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (wire.ArchivePartition, error) {
 		var p wire.ArchivePartition
 		var bytes, count int64
@@ -151,9 +150,14 @@ func readPartitions(ctx context.Context, q querier, table string) ([]wire.Archiv
 	})
 }
 
+// countDefaultRows returns the query that counts the rows of a table's default partition, up to $1.
+func countDefaultRows(table string) string {
+	return `SELECT count(*) FROM (SELECT FROM ` + table + `_default LIMIT $1) r`
+}
+
 // countDefault counts the rows of a table's default partition.
 func countDefault(ctx context.Context, q querier, table string) (uint64, error) {
 	var n int64
-	err := q.QueryRow(ctx, `SELECT count(*) FROM (SELECT FROM `+table+`_default LIMIT $1) r`, MaxDefaultRows).Scan(&n)
+	err := q.QueryRow(ctx, countDefaultRows(table), MaxDefaultRows).Scan(&n)
 	return uint64(n), err
 }

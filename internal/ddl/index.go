@@ -93,14 +93,20 @@ func (ix Index) build(ctx context.Context, conn *pgx.Conn) error {
 // UnindexedPartitions returns the partitions of the table that lack the index. The validity of the
 // table's own index is no substitute: it stays invalid if the last such partition is dropped.
 func (ix Index) UnindexedPartitions(ctx context.Context, conn *pgx.Conn) ([]string, error) {
-	rows, err := conn.Query(ctx, `SELECT c.relname::text FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid
-		WHERE i.inhparent = $1::text::regclass AND NOT EXISTS (
-			SELECT FROM pg_inherits a JOIN pg_index x ON x.indexrelid = a.inhrelid
-			WHERE a.inhparent = to_regclass($2::text) AND x.indrelid = c.oid) ORDER BY 1`, ix.Table, ix.Name)
+	sql, args := ix.UnindexedPartitionsQuery()
+	rows, err := conn.Query(ctx, sql, args...)
 	if err != nil {
 		return nil, err
 	}
 	return pgx.CollectRows(rows, pgx.RowTo[string])
+}
+
+// UnindexedPartitionsQuery returns the query of [Index.UnindexedPartitions], for use in a batch.
+func (ix Index) UnindexedPartitionsQuery() (sql string, args []any) {
+	return `SELECT c.relname::text FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid
+		WHERE i.inhparent = $1::text::regclass AND NOT EXISTS (
+			SELECT FROM pg_inherits a JOIN pg_index x ON x.indexrelid = a.inhrelid
+			WHERE a.inhparent = to_regclass($2::text) AND x.indrelid = c.oid) ORDER BY 1`, []any{ix.Table, ix.Name}
 }
 
 func (ix Index) buildOnPartition(ctx context.Context, conn *pgx.Conn) error {

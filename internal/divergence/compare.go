@@ -51,6 +51,13 @@ func Compare(ctx context.Context, st *fsm.State, c Cursor, marks Marks) (Compari
 	return Comparison{Shared: max(inherited, found.lastMatch), Diverged: true}, err
 }
 
+// UsualRange returns the events whose marks Compare reads first, unless the archive lacks an
+// acknowledged event. The range is empty if first exceeds last.
+func UsualRange(st *fsm.State) (first, last uint64) {
+	first = max(st.ArchivedSeq(), st.FirstSeq())
+	return first, min(st.Seq(), first+page-1)
+}
+
 // scanned has two sequence numbers, each 0 if there is no such event.
 type scanned struct {
 	lastMatch, firstDifference uint64
