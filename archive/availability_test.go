@@ -2,6 +2,7 @@ package archive_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -17,6 +18,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/departure"
+	"github.com/org/envoy-control-plane/internal/outage"
 )
 
 // world plays a fleet's history. It records what really happens to each proxy, and tells the log only
@@ -74,11 +76,13 @@ func (w *world) note(p *pod, state podState) {
 	p.truth = append(p.truth, podChange{at: w.time(), state: state, build: p.build})
 }
 
-func (w *world) report(node string, r *fsmpb.ProxyReport) {
+func (w *world) report(node string, r *fsmpb.ProxyReport) { w.log.do(w.batchOf(node, r)) }
+
+func (w *world) batchOf(node string, r *fsmpb.ProxyReport) *fsmpb.Command {
 	w.numbers++
-	w.log.do(&fsmpb.Command{By: "xds", Op: &fsmpb.Command_ReportProxies{ReportProxies: &fsmpb.ReportProxies{
+	return &fsmpb.Command{By: "xds", Op: &fsmpb.Command_ReportProxies{ReportProxies: &fsmpb.ReportProxies{
 		Node: node, NodeStart: w.started[node], Batch: w.numbers, Reports: []*fsmpb.ProxyReport{r},
-	}}})
+	}}}
 }
 
 // open connects a pod to a node, and returns the node's report.
@@ -209,8 +213,8 @@ func (w *world) returnAfterAll() {
 	}
 }
 
-// outage disconnects pods for hours, during which none may be retired. All but one return.
-func (w *world) outage(pods []*pod) {
+// losePods disconnects pods for hours, during which none may be retired. All but one return.
+func (w *world) losePods(pods []*pod) {
 	for _, p := range pods {
 		w.disconnect(p)
 		w.waitUpTo(time.Second)
@@ -226,9 +230,9 @@ func (w *world) outage(pods []*pod) {
 	w.create(pods[0].zone)
 }
 
-func (w *world) loseZone() { w.outage(w.pick(podUp, inZone("large"))) }
+func (w *world) loseZone() { w.losePods(w.pick(podUp, inZone("large"))) }
 
-func (w *world) loseFleet() { w.outage(w.pick(podUp, anyPod)) }
+func (w *world) loseFleet() { w.losePods(w.pick(podUp, anyPod)) }
 
 // reconnectAround reconnects pods before and after the loss of their nodes is recorded. Some move again.
 func (w *world) reconnectAround(pods []*pod, alive, lost []string, lastAlive time.Time) {
@@ -275,8 +279,9 @@ func (w *world) loseAllNodes() {
 func (w *world) loseQuorum() {
 	nodes := w.shuffledNodes()
 	lastAlive := w.time()
+	corrector, view := w.loseLeader()
 	var queue []func()
-	enqueue := func(r *fsmpb.ProxyReport) { queue = append(queue, func() { w.report(nodes[0], r) }) }
+	enqueue := func(r *fsmpb.ProxyReport) { queue = append(queue, func() { w.deliver(corrector, nodes[0], r) }) }
 	for _, p := range w.kill(nodes[1:]...) {
 		w.waitUpTo(time.Second)
 		enqueue(w.open(p, nodes[0]))
@@ -291,6 +296,8 @@ func (w *world) loseQuorum() {
 	}
 	w.wait(time.Minute)
 	w.waitUpTo(20 * time.Hour)
+	w.elect(nodes[0])
+	view.hasLeader = true
 	for _, send := range queue {
 		w.waitUpTo(time.Second)
 		send()
@@ -319,6 +326,117 @@ func (w *world) visitPartitionedNode() {
 	w.connect(pods[1], nodes[1:]...)
 	for _, r := range late {
 		w.report(nodes[0], r)
+	}
+}
+
+// nodeView is the cluster as one node sees it.
+type nodeView struct {
+	leader
+
+	hasLeader bool
+}
+
+func (v *nodeView) LeaderID() string {
+	if v.hasLeader {
+		return v.State().Membership().GetLeader()
+	}
+	return ""
+}
+
+func (v *nodeView) Term() uint64 { return v.State().Membership().GetTerm() }
+
+func (v *nodeView) ReadIndex(context.Context) (uint64, error) {
+	if !v.hasLeader {
+		return 0, errors.New("no leader")
+	}
+	return v.State().Index(), nil
+}
+
+func (v *nodeView) WaitApplied(context.Context, uint64) (*fsm.State, error) { return v.State(), nil }
+
+// loseLeader returns the corrector of a node that has failed to report, and its view. The corrector has
+// seen no sign of life, so it takes no jump of the time for a freeze.
+func (w *world) loseLeader() (*outage.Corrector, *nodeView) {
+	view := &nodeView{leader: leader{w.log}}
+	c := &outage.Corrector{Cluster: view, Now: w.time}
+	if _, err := c.Propose(w.t.Context(), &fsmpb.Command{}); err == nil {
+		w.t.Fatal("a node without a leader has reported")
+	}
+	return c, view
+}
+
+// deliver is like report, for a node after an outage.
+func (w *world) deliver(c *outage.Corrector, node string, r *fsmpb.ProxyReport) {
+	if _, err := c.Propose(w.t.Context(), w.batchOf(node, r)); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// elect records a leader in a new term.
+func (w *world) elect(node string) {
+	w.log.do(&fsmpb.Command{Op: &fsmpb.Command_RecordMembership{RecordMembership: &fsmpb.RecordMembership{
+		Membership: &fsmpb.Membership{
+			Leader: node, Term: w.log.State().Membership().GetTerm() + 1, Members: []*fsmpb.Member{{Node: node, ServerId: node}},
+		},
+	}}})
+}
+
+// isolateNode cuts a node off from the leader. It keeps its pods, and gains some that can reach no other
+// node. All of them count as disconnected until the node is back.
+func (w *world) isolateNode() {
+	nodes := w.shuffledNodes()
+	cutAt := w.time()
+	pods := w.kill(nodes[0])
+	corrector, view := w.loseLeader()
+	if w.r.IntN(2) == 0 { // the node was the leader
+		w.elect(nodes[1])
+	}
+	var queue []*fsmpb.ProxyReport
+	for _, p := range w.pick(podUp, anyPod)[:2] {
+		w.disconnect(p)
+		w.waitUpTo(10 * time.Second)
+		queue = append(queue, w.open(p, nodes[0]))
+		w.note(p, podDown)
+		pods = append(pods, p)
+	}
+	w.wait(20 * time.Second)
+	w.drop(nodes[0], cutAt)
+	w.started[nodes[0]]-- // it does not restart
+	w.pause()
+	w.waitUpTo(time.Hour)
+
+	view.hasLeader = true
+	arrived := pods[len(pods)-len(queue):]
+	for i, r := range queue {
+		w.note(arrived[i], podUp)
+		w.deliver(corrector, nodes[0], r)
+	}
+	for _, p := range pods[:len(pods)-len(queue)] {
+		w.connect(p, nodes[0]) // the node reports its open streams again
+	}
+}
+
+// freezeAllNodes stops the nodes without ending them. The pods give up their streams, which the nodes
+// notice only afterwards.
+func (w *world) freezeAllNodes() {
+	pods := w.kill(worldNodes...)
+	view := &nodeView{leader: leader{w.log}, hasLeader: true}
+	corrector := &outage.Corrector{Cluster: view, ProxyGrace: 10 * time.Second, Now: w.time}
+	corrector.NoteAlive()
+	w.wait(time.Minute)
+	w.waitUpTo(time.Hour)
+	for _, p := range pods {
+		w.waitUpTo(100 * time.Millisecond)
+		node, end := p.node, disconnected(p.id, p.stream)
+		end.QueuedAt = w.now.Load()
+		if w.r.IntN(2) == 0 { // a node defers the end until the pod has another stream
+			w.connect(p, worldNodes...)
+			w.deliver(corrector, node, end)
+		} else {
+			w.deliver(corrector, node, end)
+			w.connect(p, worldNodes...)
+		}
+		w.pause()
 	}
 }
 
@@ -363,6 +481,7 @@ func TestAvailabilityMatchesWhatHappened(t *testing.T) {
 			d.digested(w.log)
 		}
 	}
+	w.elect("n1")
 	for range 12 {
 		w.create("large")
 		w.create("other")
@@ -371,7 +490,7 @@ func TestAvailabilityMatchesWhatHappened(t *testing.T) {
 	// At their longest, the three rounds end within a month.
 	episodes := []func(){
 		w.redeploy, w.scaleDown, w.returnAfterAll, w.loseZone, w.loseFleet, w.loseNode, w.loseAllNodes, w.loseQuorum,
-		w.visitPartitionedNode,
+		w.visitPartitionedNode, w.isolateNode, w.freezeAllNodes,
 	}
 	for range 3 {
 		for _, i := range w.r.Perm(len(episodes)) {

@@ -15,7 +15,8 @@ import (
 // The digest counts each event from its log time. Three events also say something about the time before:
 //
 //   - A lost node's stream ended with the node's last sign of life.
-//   - A stream that was reported late, for lack of a quorum, opened or ended earlier.
+//   - A stream that was reported late opened or ended earlier. Its node decides which time counts, because
+//     only the node can tell a loss of the quorum from its own isolation or freeze (package outage).
 //   - A retired proxy has returned, so it was absent after all.
 //
 // Each corrects the sums for that period, even on a past day. A proxy is connected while it has any

@@ -11,7 +11,7 @@ import (
 // layers are the directories of internal, as docs/reference/design.md shows them. Each may import
 // only those after it.
 var layers = []string{
-	"test", "kubernetes", "departure", "agent", "requestlog", "traffic", "probe", "restore", "revision", "site", "gateway", "envoy", "keys",
+	"test", "kubernetes", "departure", "outage", "agent", "requestlog", "traffic", "probe", "restore", "revision", "site", "gateway", "envoy", "keys",
 	"pki", "orphan", "syncsummary", "peerwait", "diagnosis", "divergence", "proxyevent", "ddl", "atomicfile", "ssrf", "wait", "yield", "hostmem",
 }
 

@@ -31,6 +31,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/agent/upgrade"
 	"github.com/org/envoy-control-plane/internal/departure"
 	"github.com/org/envoy-control-plane/internal/keys/reseal"
+	"github.com/org/envoy-control-plane/internal/outage"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/sitecheck"
@@ -74,6 +75,7 @@ type server struct {
 	reaper  *reaper
 
 	requests *requestlog.Store
+	outages  *outage.Corrector
 
 	xdsAddresses atomic.Pointer[map[string]string] // by node ID; see watchAddresses
 
@@ -155,6 +157,7 @@ func (s *server) start(ctx context.Context) error {
 		log: s.log, cluster: s.cluster, dir: s.cfg.DataDir, node: s.cfg.NodeID, start: s.startedAt, every: aliveInterval,
 	}
 	s.group.start(stageXDS, "sign of life", alive.Run)
+	s.group.start(stageXDS, "freeze detector", s.outages.Run)
 	s.group.start(stageXDS, "xds", s.xds.Run)
 	s.group.start(stageAgents, "agents", s.agents.Run)
 	s.group.start(stageCertificates, "certificates", s.watchCertificates)
