@@ -50,6 +50,10 @@ type stream struct {
 	fresh bool
 	// resumed means that the proxy claimed resources when the stream began.
 	resumed bool
+	// typesDue means that the stream's types are reported whenever they change, and reportedTypes has the
+	// last report, if any. Both are guarded by mu.
+	typesDue      bool
+	reportedTypes *fsmpb.ProxyReport_Asks
 	// logRole is guarded by hub.mu.
 	logRole logRole
 	// probeView is nil unless a probe is running. It is guarded by hub.mu.
@@ -149,14 +153,12 @@ func (st *stream) handle(r *session.Request, now time.Time) error {
 	st.count(o)
 	st.tell(now)
 	if o.FirstOfType {
-		var urls []string
-		for url := range st.session.Subscriptions() {
-			urls = append(urls, url)
-		}
-		if !st.wants([]string{fsm.TypeExtension}) && slices.Contains(urls, fsm.TypeExtension) {
+		if !st.wants([]string{fsm.TypeExtension}) && st.session.Subscription(fsm.TypeExtension) != nil {
 			st.server.hub.enrol(st)
 		}
-		st.subscribedTypes.Store(&urls)
+		st.publishTypes()
+		st.typesDue = st.typesDue || st.startsWithoutCDS(r)
+		st.reportTypes()
 	}
 	return err
 }
@@ -193,6 +195,8 @@ func (st *stream) tell(now time.Time) {
 			st.server.reporter.recovered(st, f.Kind, f.Revision)
 		case session.Started:
 			st.server.reporter.restarted(st)
+		case session.Warming:
+			st.publishTypes()
 		case session.ProbeRejected:
 			st.endProbes(probeRejected)
 			st.log().Warn("proxy rejected a response with a probe", "type", f.Kind.Name(), "detail", f.Detail)

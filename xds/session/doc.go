@@ -20,6 +20,7 @@
 //	burst.go      handling consecutive subscriptions together
 //	manager.go    serving connection managers that a later change has replaced
 //	stale.go      protecting a reconnecting proxy from a node that lags
+//	warming.go    serving an Envoy that reconnects while its clusters warm
 //	heartbeat.go  TTL renewal
 //	probe.go      keeping probes out of the proxy's status
 //	sync.go       the proxy's sync status, and why it is pending

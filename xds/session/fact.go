@@ -6,7 +6,7 @@ import (
 )
 
 // Fact is what a session has learnt about its proxy: a Rejected, Recovered, Started,
-// HeartbeatRejected or ProbeRejected.
+// Warming, HeartbeatRejected or ProbeRejected.
 type Fact any
 
 // Rejected says that the proxy rejects a response.

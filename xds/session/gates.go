@@ -72,6 +72,10 @@ type gates struct {
 
 func (g *gates) nextResponse() *content.Frame {
 	clusters, listeners := g.role(content.RoleCluster), g.role(content.RoleListener)
+	subscribed := clusters
+	if clusters == nil {
+		clusters = g.unaskedClusters()
+	}
 	if f := g.offer(clusters, g.Aggregated(), true); f != nil {
 		return f
 	}
@@ -97,7 +101,7 @@ func (g *gates) nextResponse() *content.Frame {
 		if f := g.offer(t, t == extensions, true); f != nil {
 			return f
 		}
-		if g.warming(t, clusters) {
+		if g.warming(t, subscribed) {
 			t.requireRefresh()
 			return g.offer(t, false, true)
 		}
@@ -205,10 +209,13 @@ func (g *gates) awaitsAck(t *typeState) bool {
 // warming, but it does process the next response. If newer content had to wait for the ACK, a
 // rollback could never reach a proxy whose DNS server is unresponsive. Afterwards, it is unknown
 // how much of the abandoned response the proxy applied. Removals never overtake, because a rollback
-// may need the resources that they remove.
-func (g *gates) overtake(t *typeState) bool {
-	now := t.current(g.view)
-	if now == nil || now == t.inFlight.frame.To.Base && t.forced == nil && !t.refresh {
+// may need the resources that they remove. The exception is clusters that were sent unasked: it is
+// unknown which of them the proxy has accepted, so the one that never warms is among those kept.
+func (g *gates) overtake(t *typeState, keepRemoved bool) bool {
+	now, sent := t.current(g.view), t.inFlight.frame.To
+	removesUnasked := t == g.unasked && !keepRemoved && sent != sent.Base
+	isUnchanged := now == sent.Base && t.forced == nil && !t.refresh
+	if now == nil || isUnchanged && !removesUnasked {
 		return false
 	}
 	if opens := t.inFlight.since.Add(g.config.GateTimeout); g.now.Before(opens) {
@@ -251,7 +258,7 @@ func (t *typeState) nothingSent() bool {
 // offer returns the next response of a type, or nil if none is due or the gate is closed. If
 // keepRemoved is true, the response does not remove any resources yet.
 func (g *gates) offer(t *typeState, keepRemoved, gateOpen bool) *content.Frame {
-	if t == nil || t.awaitsAnswer() && (!gateOpen || !g.overtake(t)) {
+	if t == nil || t.awaitsAnswer() && (!gateOpen || !g.overtake(t, keepRemoved)) {
 		return nil
 	}
 	var f *content.Frame

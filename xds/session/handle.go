@@ -45,6 +45,11 @@ func (s *Session) handleFirst(k *content.Kind, r *Request) error {
 	if err != nil {
 		return err
 	}
+	if k.Role == content.RoleCluster {
+		s.endWarming()
+	} else if s.unasked == nil && s.role(content.RoleCluster) == nil {
+		s.warmingKnown = false // the new type may be the missing evidence
+	}
 	t.listHash, t.implicitWildcard = r.ListHash, r.Sub == nil && len(r.Names)+len(r.Subscribe)+len(r.Unsubscribe) == 0
 	if s.Protocol == content.Delta {
 		s.subscribe(t, s.subscriptionOf(r, r.Subscribe, t.implicitWildcard))

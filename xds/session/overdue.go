@@ -79,7 +79,7 @@ func (s *Session) owedSince(t *typeState) time.Time {
 // LongestOwed returns the type for which the proxy has owed an ACK or NACK the longest without sending
 // any, and for how long. Newer content does not restart that time. The URL is empty if nothing is owed.
 func (m Moment) LongestOwed() (url string, longest time.Duration) {
-	for _, t := range m.types {
+	for _, t := range m.owingTypes() {
 		since := m.owedSince(t)
 		if !since.IsZero() && m.now.Sub(since) > longest {
 			url = t.kind.URL

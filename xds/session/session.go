@@ -103,6 +103,10 @@ type Session struct {
 	unsubscribed map[*typeState]*content.Subscription
 	// backlogs is nil until a response is abandoned or excused (overdue.go).
 	backlogs map[*typeState]backlog
+	// unasked has the clusters that are sent without a subscription (warming.go). It is not in types,
+	// which only Handle may change. warmingKnown means that it is up to date with the subscriptions.
+	unasked      *typeState
+	warmingKnown bool
 	// again: something was learnt that may make another response due.
 	again bool
 	// resumed is true if any type is resumed.
@@ -187,13 +191,14 @@ func (s *Session) Close() (unsettled []*fsmpb.Rejection) {
 		}
 		s.config.Subscriptions.Release(t.sub)
 	}
+	s.endWarming()
 	s.types = nil
 	return unsettled
 }
 
 // ForgetRevisions forgets which revisions had the contents that the proxy has: in another epoch, other revisions have the same numbers.
 func (s *Session) ForgetRevisions() {
-	for _, t := range s.types {
+	for _, t := range s.owingTypes() {
 		t.forgetRevisions()
 		t.wanted.ForgetRevisions() // it may enter delivered again before the stream has its new view
 	}

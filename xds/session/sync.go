@@ -133,7 +133,7 @@ func (m Moment) SinceApplied() time.Duration {
 
 // Settled reports whether nothing is in flight, due or rejected.
 func (m Moment) Settled() bool {
-	return len(m.types) > 0 && !slices.ContainsFunc(m.types, func(t *typeState) bool {
+	return len(m.types) > 0 && !slices.ContainsFunc(m.owingTypes(), func(t *typeState) bool {
 		return t.awaitsAnswer() || t.isParked() || t.mustAnswer || t.refresh || t.sent == nil || t.sent != t.current(m.view)
 	})
 }
@@ -158,7 +158,7 @@ func (m Moment) LiveInFlightSince() (since time.Time) {
 
 // Lags reports whether the proxy has not answered a response for longer than GateTimeout.
 func (m Moment) Lags() bool {
-	return slices.ContainsFunc(m.types, func(t *typeState) bool {
+	return slices.ContainsFunc(m.owingTypes(), func(t *typeState) bool {
 		return t.awaitsAnswer() && m.now.Sub(t.inFlight.since) > m.config.GateTimeout
 	})
 }
@@ -211,6 +211,8 @@ func (m Moment) WaitingFor() string {
 	switch {
 	case m.view == nil:
 		waits = append(waits, "fleet: its first revision")
+	case m.unasked != nil:
+		waits = append(waits, "cluster: the end of warming (the proxy has not requested clusters since it reconnected)")
 	case m.stillSubscribing():
 		waits = append(waits, "stream: subscriptions to the remaining resource types")
 	}
@@ -280,9 +282,12 @@ func (m Moment) Revision() uint64 {
 	return accepted
 }
 
-// stillSubscribing reports whether a new aggregated stream may still ask for more types that its
-// fleet has.
+// stillSubscribing reports whether an aggregated stream may still ask for more types that its fleet
+// has, because it is new or because its proxy's clusters are warming.
 func (m Moment) stillSubscribing() bool {
+	if m.IsWarming() {
+		return true
+	}
 	if m.Only != nil || m.now.Sub(m.Since) >= m.config.WarmingGrace {
 		return false
 	}

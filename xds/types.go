@@ -1,0 +1,98 @@
+package xds
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/xds/content"
+	"github.com/org/envoy-control-plane/xds/session"
+)
+
+// The state records the types of a proxy that does not ask for both clusters and listeners. Canaries are
+// chosen by them. They also tell an Envoy with static clusters from one whose clusters are warming.
+
+// allTypesAfter is how long after its start a stream has normally asked for all types that it needs. Envoy
+// asks for listeners when its clusters have warmed.
+const allTypesAfter = 30 * time.Second
+
+func (st *stream) isEnvoy() bool { return strings.HasPrefix(st.about.GetBuild(), "envoy/") }
+
+// publishTypes updates subscribedTypes; st.mu is held.
+func (st *stream) publishTypes() {
+	var urls []string
+	for url := range st.session.Subscriptions() {
+		urls = append(urls, url)
+	}
+	if st.session.IsWarming() {
+		urls = append(urls, fsm.TypeCluster) // it is sent them unasked
+	}
+	st.subscribedTypes.Store(&urls)
+}
+
+// startsWithoutCDS reports whether the first request of a type shows that an Envoy does not use CDS on this
+// stream: a starting one asks for listeners only after its clusters. The record must say so before the
+// proxy's first reconnect, which may come sooner than allTypesAfter. st.mu is held.
+func (st *stream) startsWithoutCDS(r *session.Request) bool {
+	startsListeners := r.TypeURL == fsm.TypeListener && len(r.Initial) == 0 && r.Version == ""
+	return startsListeners && st.fresh && st.isEnvoy() && st.session.Subscription(fsm.TypeCluster) == nil
+}
+
+func (st *stream) startReportingTypes() {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.typesDue = true
+	st.reportTypes()
+}
+
+// reportTypes reports the stream's types if that is due, unless they are known already. A warming proxy
+// lacks one that it will ask for. st.mu is held.
+func (st *stream) reportTypes() {
+	if !st.typesDue || st.closed || st.standby.Load() || st.session.IsWarming() {
+		return
+	}
+	var types []string
+	for url := range st.session.Subscriptions() {
+		if content.KindOf(url).Known() {
+			types = append(types, url)
+		}
+	}
+	asksForBoth := slices.Contains(types, fsm.TypeCluster) && slices.Contains(types, fsm.TypeListener)
+	if !st.session.Aggregated() || asksForBoth {
+		types = nil
+	}
+	r := st.server.reporter
+	known := r.proxyRow(st.id.Tenant, st.id.Proxy).GetTypes()
+	if st.reportedTypes != nil {
+		known = st.reportedTypes.Types // the state may not have them yet
+	}
+	if slices.Equal(types, known) {
+		return
+	}
+	st.reportedTypes = &fsmpb.ProxyReport_Asks{Types: types}
+	p := reportOf(st)
+	p.Report = &fsmpb.ProxyReport_Asks_{Asks: st.reportedTypes}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.keepIfUnrecorded(st, "", p)
+	r.enqueue(p)
+}
+
+// UsesCDS implements the optional part of session.Host. Only a record from before this stream is evidence.
+// A proxy that also has streams of single services may get its clusters on one of those.
+func (st *stream) UsesCDS(usesLDS bool) bool {
+	r := st.server.reporter
+	row := r.proxyRow(st.id.Tenant, st.id.Proxy)
+	if !st.isEnvoy() || row == nil {
+		return false
+	}
+	for _, s := range row.Streams {
+		isThisStream := s.Node == r.config.NodeID && s.NodeStart == r.nodeStart() && s.Number == st.session.Number
+		if !s.Aggregated || isThisStream && s.Since == row.FirstSeen {
+			return false
+		}
+	}
+	return slices.Contains(row.Types, fsm.TypeCluster) || len(row.Types) == 0 && usesLDS
+}
