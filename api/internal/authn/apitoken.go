@@ -10,8 +10,6 @@ import (
 	"github.com/org/envoy-control-plane/internal/apitoken"
 )
 
-const apiPrefix = apitoken.Prefix
-
 // verifyAPIToken returns the principal of an API token.
 func verifyAPIToken(access *fsm.Access, token string, now time.Time) (fsm.Principal, error) {
 	invalid := errors.New("the token is unknown, revoked or expired")

@@ -3,7 +3,6 @@ package authn
 import (
 	"cmp"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -16,9 +15,9 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/apitoken"
 )
 
 // Config specifies which JWTs are accepted. The fields are documented at api.Signed.
@@ -119,7 +118,7 @@ func (a *Authenticator) Authenticate(r *http.Request) (fsm.Principal, error) {
 		return fsm.Principal{}, errors.New("the request has no bearer token")
 	}
 	access := a.state().Access()
-	if strings.HasPrefix(token, apiPrefix) {
+	if strings.HasPrefix(token, apitoken.Prefix) {
 		return verifyAPIToken(access, token, time.Now())
 	}
 	sum := sha256.Sum256([]byte(token))
@@ -134,7 +133,7 @@ func (a *Authenticator) Authenticate(r *http.Request) (fsm.Principal, error) {
 			return fsm.Principal{}, fmt.Errorf("the token is invalid: %w", err)
 		}
 		if cached.principal.Credential == "" {
-			cached.principal.Credential = fingerprint(sum)
+			cached.principal.Credential = apitoken.SignedCredential(sum)
 		}
 		if cached.principal.Name != "" { // display names can change, so include the subject
 			cached.principal.Credential = cached.principal.ID + " " + cached.principal.Credential
@@ -177,11 +176,6 @@ func (a *Authenticator) isLogin(claims jwt.MapClaims) bool {
 	l := a.cfg.Login
 	return l.Keys != nil && SameIssuer(asString(claims["iss"]), l.Issuer) && slices.Contains(audience, l.Audience) &&
 		cmp.Or(asString(claims["azp"]), l.Audience) == l.Audience
-}
-
-// fingerprint identifies a JWT that has no jti claim.
-func fingerprint(sum [sha256.Size]byte) string {
-	return wire.SignedToken + hex.EncodeToString(sum[:8])
 }
 
 // verify checks the signature and the claims of a token.

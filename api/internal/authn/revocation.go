@@ -8,13 +8,14 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/apitoken"
 	"github.com/org/envoy-control-plane/internal/pki"
 )
 
 // isRevoked reports whether a token is revoked by its ID, or by the fingerprint of any of its spellings.
 func (v *verified) isRevoked(access *fsm.Access, token string) bool {
 	return access.TokenRevoked(v.principal.Credential) || slices.ContainsFunc(spellings(token, v.ecdsa), func(text string) bool {
-		name := fingerprint(sha256.Sum256([]byte(text)))
+		name := apitoken.SignedCredential(sha256.Sum256([]byte(text)))
 		return access.TokenRevoked(name, v.principal.ID+" "+name)
 	})
 }

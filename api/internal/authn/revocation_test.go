@@ -62,7 +62,7 @@ func TestRevocationCoversEverySpelling(t *testing.T) {
 					text := form[:len(form)-1] + string(last)
 					if who, err := authenticate(text); err == nil {
 						// The audit log shows the first name, and ecpctl derives the second from a token.
-						valid, credentials = append(valid, text), append(credentials, who.Credential, fingerprint(sha256.Sum256([]byte(text))))
+						valid, credentials = append(valid, text), append(credentials, who.Credential, apitoken.SignedCredential(sha256.Sum256([]byte(text))))
 					}
 				}
 			}
