@@ -3,7 +3,7 @@
 
 # Together, these parts run every package, with the costly tests.
 PACKAGE_PARTS := $(addprefix soak-,packages api cluster-1 rollout fsm-1 sitecheck kubernetes ecpbench \
-  e2e-1 e2e-2 e2e-3 gateway deployment controller statefulset faults-1 faults-2 ingress-nginx)
+  e2e-1 e2e-2 e2e-3 gateway deployment controller statefulset faults-1 faults-2 faults-3 ingress-nginx)
 
 # These parts share the schedules of the cluster's simulation, and the cases of fsm's property tests.
 # Each starts at another seed.
@@ -88,7 +88,10 @@ soak-faults-1:
 	@$(SOAK_TEST) -run '^Test[A-E]' ./internal/test/faults
 
 soak-faults-2:
-	@$(SOAK_TEST) -skip '^Test[A-E]' ./internal/test/faults
+	@$(SOAK_TEST) -skip '^Test([A-E]|Regions)' ./internal/test/faults
+
+soak-faults-3:
+	@$(SOAK_TEST) -run '^TestRegions' ./internal/test/faults
 
 soak-gateway:
 	@$(SOAK_TEST) $(filter-out %/e2e,$(E2E_SUITES))

@@ -38,6 +38,7 @@ type cluster struct {
 	dir      string
 	net      *network
 	nodes    [size]*local.Node
+	args     [size][]string // additional flags of each node
 	database *database
 	trace    *history.Trace
 	http     *load.Client // for the test's own requests that it repeats after a timeout
@@ -47,7 +48,15 @@ type cluster struct {
 
 func startCluster(t *testing.T, dir string, steps *history.Trace) *cluster {
 	t.Helper()
-	network, err := newNetwork(size)
+	c := newCluster(t, dir, steps, size)
+	c.boot()
+	return c
+}
+
+// newCluster prepares the hosts, the disks and Postgres. The nodes will run on the first hosts.
+func newCluster(t *testing.T, dir string, steps *history.Trace, hosts int) *cluster {
+	t.Helper()
+	network, err := newNetwork(hosts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,14 +71,19 @@ func startCluster(t *testing.T, dir string, steps *history.Trace) *cluster {
 		}
 		t.Cleanup(func() { _ = unix.Unmount(c.disk(i), unix.MNT_DETACH) })
 	}
-	t.Cleanup(c.stop)
+	return c
+}
+
+// boot starts the nodes for the first time, and waits until they have formed the cluster.
+func (c *cluster) boot() {
+	c.t.Helper()
+	c.t.Cleanup(c.stop)
 	if err := c.startAll(); err != nil {
-		t.Fatal(err)
+		c.t.Fatal(err)
 	}
 	if err := c.steady(); err != nil {
-		t.Fatal(err)
+		c.t.Fatal(err)
 	}
-	return c
 }
 
 // mount gives node i a file system, which disappears with the mount namespace.
@@ -97,6 +111,7 @@ func (c *cluster) launch(i int) error {
 		// Old revisions give way when the budget is used up, and the test looks for all of them.
 		Args: []string{"--insecure", "--data-dir", c.data(i), "--log-format", "text", "--state-budget", "4096"},
 	}
+	o.Args = append(o.Args, c.args[i]...)
 	for j := range c.nodes {
 		o.Join = append(o.Join, c.net.ip(j))
 	}

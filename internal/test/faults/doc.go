@@ -11,5 +11,6 @@
 //
 // The tests run in their own network and mount namespaces, so they leave nothing behind. This
 // requires root or user namespaces; without either, the suite fails. The suite uses strace to delay
-// fsyncs or make them fail, and installs it with apt-get if it is missing.
+// fsyncs or make them fail, and installs it with apt-get if it is missing. The tests of regions need
+// /dev/net/tun, through which they delay packets.
 package faults
