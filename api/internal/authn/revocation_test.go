@@ -16,6 +16,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/apitoken"
 )
 
 func TestRevocationCoversEverySpelling(t *testing.T) {
