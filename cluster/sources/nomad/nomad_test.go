@@ -67,3 +67,28 @@ func TestRegistrationWithoutAllocation(t *testing.T) {
 	spec := &fsmpb.SourceSpec{Address: server.URL, Services: []*fsmpb.SourceService{{Name: "web"}}}
 	registrytest.Follow(t, nomad.Open, spec, nil).Until("web", "10.0.0.2:80")
 }
+
+func TestStoppedAllocation(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/v1/service/web":
+			_, _ = fmt.Fprint(w, `[{"Address": "10.0.0.1", "Port": 80, "AllocID": "running"},
+				{"Address": "10.0.0.2", "Port": 80, "AllocID": "unreadable"}, {"Address": "10.0.0.3", "Port": 80, "AllocID": "failed"},
+				{"Address": "10.0.0.4", "Port": 80, "AllocID": "stopping"}]`)
+		case "/v1/allocation/running":
+			_, _ = fmt.Fprint(w, `{"DesiredStatus": "run", "ClientStatus": "running"}`)
+		case "/v1/allocation/unreadable":
+			w.WriteHeader(http.StatusInternalServerError)
+		case "/v1/allocation/failed":
+			_, _ = fmt.Fprint(w, `{"DesiredStatus": "run", "ClientStatus": "failed"}`)
+		case "/v1/allocation/stopping":
+			_, _ = fmt.Fprint(w, `{"DesiredStatus": "stop", "ClientStatus": "running"}`)
+		default:
+			_, _ = fmt.Fprint(w, "null")
+		}
+	}))
+	t.Cleanup(server.Close)
+	spec := &fsmpb.SourceSpec{Address: server.URL, Services: []*fsmpb.SourceService{{Name: "web"}}}
+	registrytest.Follow(t, nomad.Open, spec, nil).Until("web", "10.0.0.1:80, 10.0.0.2:80")
+}
