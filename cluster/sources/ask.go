@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/org/envoy-control-plane/cluster/sources/internal/connections"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -53,7 +54,7 @@ func (d *Driver) ask(ctx context.Context, q *fsmpb.SourceQuery, out *fsmpb.Sourc
 		return
 	}
 	f := &follower{driver: d, spec: q.Ask, wake: make(chan struct{}, 1), answers: map[string]registry.Answer{}, dirty: map[string]bool{}}
-	err = r.Follow(ctx, func(answers ...registry.Answer) {
+	err = r.Follow(connections.NewContext(ctx, &d.servers), func(answers ...registry.Answer) {
 		f.tell(answers...)
 		if f.complete() {
 			cancel()

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/cluster/outbound"
+	"github.com/org/envoy-control-plane/cluster/sources/internal/connections"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -47,6 +48,8 @@ type Driver struct {
 	metrics *metrics
 	wake    chan struct{} // capacity 1
 	asked   chan struct{} // capacity maxAsked
+	// servers counts the connections of all sources, including those of dry runs.
+	servers connections.Pool
 
 	mu        sync.Mutex
 	followers map[source]*follower // nil while another node leads

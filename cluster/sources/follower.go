@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/org/envoy-control-plane/cluster/sources/internal/connections"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -132,7 +133,7 @@ func (f *follower) follow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.Follow(ctx, f.tell); err != nil {
+	if err := r.Follow(connections.NewContext(ctx, &f.driver.servers), f.tell); err != nil {
 		return err
 	}
 	return errors.New("the registry closed the connection")

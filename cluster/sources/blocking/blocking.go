@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/org/envoy-control-plane/cluster/sources/internal/connections"
 	"github.com/org/envoy-control-plane/cluster/sources/internal/entries"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -51,7 +52,7 @@ type Kind struct {
 	Path string
 	// Namespaces: the name of a service may have one before a slash.
 	Namespaces bool
-	// MaxWaiting is how many queries may wait without HTTP/2.
+	// MaxWaiting is how many queries may wait without HTTP/2, of all sources that use one server.
 	MaxWaiting int64
 	// Parse returns the instances in a response. placed holds their default priority, weight and locality.
 	Parse func(answer []byte, placed registry.Endpoint) ([]Instance, error)
@@ -83,10 +84,12 @@ type Instance struct {
 type Registry struct {
 	registry.Target
 
-	kind    Kind
-	client  *http.Client
-	starts  chan struct{} // capacity maxStarts
-	waiting atomic.Int64
+	kind   Kind
+	client *http.Client
+	starts connections.Semaphore // capacity maxStarts
+	// server is shared with other sources. It is nil until Follow has learned the server's IP address.
+	server *connections.Server
+	http1  atomic.Bool // the latest response did not use HTTP/2
 }
 
 // Open makes a Registry. It connects to nothing yet.
@@ -95,18 +98,57 @@ func Open(t registry.Target, k Kind) (*Registry, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Registry{Target: t, kind: k, client: client, starts: make(chan struct{}, maxStarts)}, nil
+	return &Registry{Target: t, kind: k, client: client, starts: make(connections.Semaphore, maxStarts)}, nil
 }
 
 // Follow implements registry.Registry.
 func (r *Registry) Follow(ctx context.Context, tell func(...registry.Answer)) error {
 	defer r.client.CloseIdleConnections()
 	// While the server cannot be reached, it would take long until each service has failed.
-	_, _, err := r.get(ctx, nil, answer{})
+	address, err := r.probe(ctx)
 	if _, ok := errors.AsType[unreachableError](err); ok {
 		return fmt.Errorf("query %s: %w", r.kind.Name, err)
 	}
+	r.server = connections.FromContext(ctx).Join(address)
+	defer r.server.Leave()
 	return registry.Each(ctx, r.Spec, tell, r.follow)
+}
+
+// probe sends a request and returns the server's IP address and port, which identify the server even
+// if sources use different names for it.
+func (r *Registry) probe(ctx context.Context) (address string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, maxRequest)
+	defer cancel()
+	var remote atomic.Value
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(c httptrace.GotConnInfo) {
+		remote.Store(c.Conn.RemoteAddr().String())
+	}})
+	_, query := r.scope(nil)
+	_, _, err = r.request(ctx, r.kind.Path, query)
+	address, _ = remote.Load().(string)
+	return address, err
+}
+
+// admit waits until a non-blocking request may start. A source has fewer slots than the server, so
+// its slow requests cannot take all of them.
+func (r *Registry) admit(ctx context.Context) (release func(), err error) {
+	if err := r.starts.Acquire(ctx); err != nil {
+		return nil, err
+	}
+	if err := r.server.Requests.Acquire(ctx); err != nil {
+		r.starts.Release()
+		return nil, err
+	}
+	return func() {
+		r.server.Requests.Release()
+		r.starts.Release()
+	}, nil
+}
+
+// isCrowded reports whether the server has no room for idle connections, of which each source would
+// otherwise keep two.
+func (r *Registry) isCrowded() bool {
+	return r.server != nil && r.http1.Load() && r.server.Watches() >= r.kind.MaxWaiting
 }
 
 // watch is the state that the queries for one service share.
@@ -149,17 +191,24 @@ func (r *Registry) follow(ctx context.Context, s *fsmpb.SourceService, tell func
 	pace := rate.NewLimiter(rate.Every(time.Second), 2)
 	w := &watch{SourceService: s}
 	var last answer
-	waits := false
+	reserved := false
+	defer func() {
+		if reserved {
+			r.server.RemoveWatch()
+		}
+	}()
 	for pace.Wait(ctx) == nil {
 		now, told, err := r.ask(ctx, w, last)
 		if err != nil && last.index > 0 { // connections break while they wait
 			last = answer{}
 			continue
 		}
-		waits = waits || now.http2 || err == nil && r.waiting.Add(1) <= r.kind.MaxWaiting
 		if err != nil {
 			told = registry.Answer{Service: s.GetName(), Err: err}
+		} else if !reserved && !now.http2 {
+			reserved = r.server.AddWatch(r.kind.MaxWaiting)
 		}
+		waits := reserved || now.http2 || err != nil // a failure is not a delay
 		if !waits {
 			told.Late = fmt.Sprintf("changes may be delayed by up to %s, because %s allows only %d concurrent blocking queries over plain HTTP", pollEvery, r.kind.Name, r.kind.MaxWaiting)
 		}
@@ -235,8 +284,11 @@ func (r *Registry) scope(s *fsmpb.SourceService) (service string, query url.Valu
 // get queries the instances of a service.
 func (r *Registry) get(ctx context.Context, s *fsmpb.SourceService, last answer) (raw []byte, now answer, err error) {
 	if last.index == 0 {
-		r.starts <- struct{}{}
-		defer func() { <-r.starts }()
+		release, err := r.admit(ctx)
+		if err != nil {
+			return nil, now, err
+		}
+		defer release()
 	}
 	service, query := r.scope(s)
 	timeout := maxRequest
@@ -282,11 +334,13 @@ func (r *Registry) request(ctx context.Context, path string, query url.Values) (
 	if value != "" {
 		req.Header.Set(header, value)
 	}
+	req.Close = !query.Has("index") && r.isCrowded()
 	resp, err := r.client.Do(req)
 	if err != nil {
 		return nil, now, unreachableError{registry.Steady(err)}
 	}
 	defer resp.Body.Close()
+	r.http1.Store(resp.ProtoMajor == 1)
 	switch {
 	case resp.StatusCode != http.StatusOK:
 		return nil, now, r.statusError(resp)

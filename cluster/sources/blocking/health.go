@@ -75,8 +75,11 @@ func (r *Registry) refresh(ctx context.Context, w *watch, x Instance, last check
 	if time.Now().Before(last.due) {
 		return last
 	}
-	r.starts <- struct{}{}
-	defer func() { <-r.starts }()
+	release, err := r.admit(ctx)
+	if err != nil { // the source has ended
+		return last
+	}
+	defer release()
 	ctx, cancel := context.WithTimeout(ctx, maxCheck)
 	defer cancel()
 	service, query := r.scope(w.SourceService)
