@@ -6,12 +6,19 @@ import (
 	"net/url"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/org/envoy-control-plane/cluster/sources/blocking"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
 )
 
 // Open makes a registry of a Consul. It connects to nothing yet.
 func Open(t registry.Target) (registry.Registry, error) {
+	// Consul matches tags in any case, so both the wanted tags and those of instances are lowercased.
+	t.Spec = proto.CloneOf(t.Spec)
+	for _, s := range t.Spec.GetServices() {
+		s.Tag = strings.ToLower(s.GetTag())
+	}
 	return blocking.Open(t, blocking.Kind{
 		Name: "Consul", Path: "/v1/health/service/", MaxWaiting: 150, Parse: parse,
 		Query: url.Values{"dc": {t.Spec.GetDatacenter()}, "ns": {t.Spec.GetNamespace()}},
@@ -41,7 +48,10 @@ func parse(answer []byte, placed registry.Endpoint) (out []blocking.Instance, er
 	}
 	err = json.Unmarshal(answer, &entries)
 	for _, e := range entries {
-		one := blocking.Instance{Endpoint: placed, Host: cmp.Or(e.Service.Address, e.Node.Address), Port: e.Service.Port, Tags: e.Service.Tags}
+		one := blocking.Instance{Endpoint: placed, Host: cmp.Or(e.Service.Address, e.Node.Address), Port: e.Service.Port}
+		for _, tag := range e.Service.Tags {
+			one.Tags = append(one.Tags, strings.ToLower(tag))
+		}
 		weight := e.Service.Weights.Passing
 		for _, check := range e.Checks {
 			switch {

@@ -44,6 +44,7 @@ func TestConsul(t *testing.T) {
 	all := map[string]*fsmpb.SourceService{
 		"web":      {Name: "web", Zone: "meta.zone"},
 		"tagged":   {Name: "tagged", Service: "web", Tag: "v10.0.0.1"},
+		"any-case": {Name: "any-case", Service: "web", Tag: "V10.0.0.1"},
 		"filtered": {Name: "filtered", Service: "web", Filter: `Service.Address != "10.0.0.1"`},
 		"wrong":    {Name: "wrong", Service: "web", Filter: "="},
 		"empty":    {Name: "empty"},
@@ -59,6 +60,7 @@ func TestConsul(t *testing.T) {
 	found := registrytest.Follow(t, consul.Open, spec, &fsmpb.Credential{Token: c.Token})
 	found.Until("web", "10.0.0.1:80 weight 10 zone z, 10.0.0.2:80 weight 2 zone z, 127.0.0.1:80 weight 10 zone z")
 	found.Until("tagged", "10.0.0.1:80 weight 10")
+	found.Until("any-case", "10.0.0.1:80 weight 10")
 	found.Until("filtered", "10.0.0.2:80 weight 2, 127.0.0.1:80 weight 10")
 	found.Until("wrong", "query Consul: the server returned 500 Internal Server Error")
 	found.Until("empty", "")
