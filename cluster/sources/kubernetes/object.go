@@ -17,7 +17,7 @@ import (
 type object struct {
 	size  int    // as the server sends it
 	ports []port // by number
-	// Of a Node: its own addresses, if it is ready.
+	// Of a ready Node: its first address of each IP family. kube-proxy may not listen on the others.
 	endpoints []endpoint
 	// excluded has the addresses of terminating pods, or of a node that must not get traffic.
 	excluded []netip.Addr
@@ -25,6 +25,17 @@ type object struct {
 	unready []netip.Addr
 	// local: the node ports of the Service lead only to pods of the same node.
 	local bool
+	// families has the IP families of a Service. Old API servers do not list them.
+	families []corev1.IPFamily
+}
+
+// hasFamilyOf reports whether the node ports of a Service are open on addresses like ip.
+func (o *object) hasFamilyOf(ip netip.Addr) bool {
+	family := corev1.IPv6Protocol
+	if ip.Is4() {
+		family = corev1.IPv4Protocol
+	}
+	return len(o.families) == 0 || slices.Contains(o.families, family)
 }
 
 type port struct {
@@ -67,6 +78,7 @@ func read(x any) (service string, o object) {
 		service = x.Name
 		o.size = x.Size()
 		o.local = x.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal
+		o.families = x.Spec.IPFamilies
 		for _, p := range x.Spec.Ports {
 			if p.NodePort != 0 && p.Protocol == corev1.ProtocolTCP {
 				o.ports = append(o.ports, port{p.Name, uint16(p.NodePort)})
@@ -75,10 +87,11 @@ func read(x any) (service string, o object) {
 	case *corev1.Node:
 		o.size = x.Size()
 		for _, ip := range kubebackend.InternalIPs(x) {
+			isSecondary := slices.ContainsFunc(o.endpoints, func(e endpoint) bool { return e.address.Is4() == ip.Is4() })
 			switch {
 			case kubebackend.IsOutOfService(x):
 				o.excluded = append(o.excluded, ip)
-			case kubebackend.IsReady(x):
+			case kubebackend.IsReady(x) && !isSecondary:
 				o.add(ip, true, x.Name, x.Labels[corev1.LabelTopologyZone])
 			}
 		}

@@ -274,7 +274,8 @@ func nodePorts(service object, nodes map[string]object, pods []place) (out []pla
 	}
 	for _, node := range nodes {
 		for _, e := range node.endpoints {
-			if !service.local || has[e.node] {
+			leadsToPod := !service.local || has[e.node]
+			if leadsToPod && service.hasFamilyOf(e.address) {
 				out = append(out, place{e, service.ports[i]})
 			}
 		}

@@ -281,3 +281,33 @@ func TestNames(t *testing.T) {
 		}
 	}
 }
+
+func TestNodePortFamilies(t *testing.T) {
+	t.Parallel()
+	const all = "fd00::2 10.0.0.2 fd00::1 10.0.0.1"
+	for name, c := range map[string]struct {
+		families        []corev1.IPFamily
+		addresses, want string
+	}{
+		"IPv4":                     {[]corev1.IPFamily{"IPv4"}, all, "10.0.0.2:30080@z"},
+		"IPv6":                     {[]corev1.IPFamily{"IPv6"}, all, "[fd00::2]:30080@z"},
+		"dual stack":               {[]corev1.IPFamily{"IPv6", "IPv4"}, all, "10.0.0.2:30080@z"},
+		"dual stack on IPv6 nodes": {[]corev1.IPFamily{"IPv4", "IPv6"}, "fd00::2", "[fd00::2]:30080@z"},
+		"IPv6 on IPv4 nodes":       {[]corev1.IPFamily{"IPv6"}, "10.0.0.2", ""},
+		"not listed":               {nil, all, "10.0.0.2:30080@z"},
+	} {
+		n := node("a", "", corev1.ConditionTrue)
+		for _, address := range strings.Fields(c.addresses) {
+			n.Status.Addresses = append(n.Status.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: address})
+		}
+		k := newKnown(&fsmpb.SourceSpec{Reach: "nodes", Services: []*fsmpb.SourceService{{Name: "web", Service: "shop/web"}}})
+		k.list(k.nodes, n)
+		k.list(k.slices["shop"], slice("a", ":80", "10.9.0.1 ready"))
+		k.list(k.services["shop"], &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "web"}, Spec: corev1.ServiceSpec{
+			IPFamilies: c.families, Ports: []corev1.ServicePort{{Port: 80, NodePort: 30080, Protocol: corev1.ProtocolTCP}},
+		}})
+		if got := k.told["web"]; got != c.want {
+			t.Errorf("%s: the endpoints are %q, want %q", name, got, c.want)
+		}
+	}
+}
