@@ -160,7 +160,11 @@ func (r *Resolver) find(ctx context.Context, s *fsmpb.SourceService, hosts *entr
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Weight, b.Weight), cmp.Compare(a.Host, b.Host))
 	})
 	lookups, expires := r.lookUpAll(ctx, entries.Hosts(all))
-	return hosts.Resolve(s.GetName(), all, lookups), min(pause, expires)
+	out := hosts.Resolve(s.GetName(), all, lookups)
+	if registry.Placed(r.spec, s).Weight == 0 { // a configured weight is that of each endpoint
+		divideWeights(out.Endpoints, targetsOf(all, hosts))
+	}
+	return out, min(pause, expires)
 }
 
 // findHost is find for a service with a host name and a port.

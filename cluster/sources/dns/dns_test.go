@@ -133,3 +133,38 @@ func TestPartialAnswers(t *testing.T) {
 		}
 	}
 }
+
+func TestLameServer(t *testing.T) {
+	t.Parallel()
+	lame, broken := serve(t, dns.RcodeSuccess), serve(t, dns.RcodeServerFailure)
+	good := serve(t, dns.RcodeSuccess, "web.test. 60 A 10.0.0.1", "six.test. 60 AAAA fd00::1")
+	services := []*fsmpb.SourceService{{Name: "web", Host: "web.test", Port: "80"}, {Name: "six", Host: "six.test", Port: "80"}}
+	found := registrytest.Follow(t, Open, &fsmpb.SourceSpec{Servers: []string{lame, good}, Services: services}, nil)
+	found.Until("web", "10.0.0.1:80")
+	found.Until("six", "[fd00::1]:80")
+
+	// While the server that knows the name fails, the service is not empty.
+	found = registrytest.Follow(t, Open, &fsmpb.SourceSpec{Servers: []string{lame, broken}, Services: services}, nil)
+	if err := <-found.Failures; err == nil || !strings.Contains(err.Error(), "SERVFAIL") {
+		t.Errorf("it fails with %v", err)
+	}
+}
+
+func TestWeightsOfTargets(t *testing.T) {
+	t.Parallel()
+	server := serve(t, dns.RcodeNameError,
+		"one.test. 60 A 10.0.0.1", "other.test. 60 A 10.0.0.4", "two.test. 60 A 10.0.0.2", "two.test. 60 A 10.0.0.3",
+		"equal.test. 60 SRV 0 20 80 one.test.", "equal.test. 60 SRV 0 20 80 two.test.", "equal.test. 60 SRV 1 7 80 other.test.",
+		"zero.test. 60 SRV 0 0 80 one.test.", "zero.test. 60 SRV 0 0 80 two.test.",
+		"high.test. 60 SRV 0 65535 80 one.test.", "high.test. 60 SRV 0 65535 80 two.test.",
+		"alike.test. 60 SRV 0 3 80 two.test.", "alike.test. 60 SRV 0 1 81 two.test.", "alike.test. 60 SRV 0 9 0 one.test.")
+	found := registrytest.Follow(t, Open, &fsmpb.SourceSpec{Servers: []string{server}, Services: []*fsmpb.SourceService{
+		{Name: "equal", Srv: "equal.test"}, {Name: "zero", Srv: "zero.test"}, {Name: "high", Srv: "high.test"},
+		{Name: "alike", Srv: "alike.test"}, {Name: "configured", Srv: "equal.test", Weight: 4},
+	}}, nil)
+	found.Until("equal", "10.0.0.1:80 weight 30, 10.0.0.2:80 weight 15, 10.0.0.3:80 weight 15, 10.0.0.4:80 weight 7 priority 1")
+	found.Until("zero", "10.0.0.1:80 weight 2, 10.0.0.2:80, 10.0.0.3:80")
+	found.Until("high", "10.0.0.1:80 weight 65535, 10.0.0.2:80 weight 32768, 10.0.0.3:80 weight 32768")
+	found.Until("alike", "10.0.0.2:80 weight 3, 10.0.0.2:81 weight 1, 10.0.0.3:80 weight 3, 10.0.0.3:81 weight 1")
+	found.Until("configured", "10.0.0.1:80 weight 4, 10.0.0.2:80 weight 4, 10.0.0.3:80 weight 4, 10.0.0.4:80 weight 4 priority 1")
+}

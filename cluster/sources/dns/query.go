@@ -50,10 +50,12 @@ func (r *Resolver) ask(ctx context.Context, name string, kind uint16) (records [
 	return nil, 0, fmt.Errorf("look up %s: more than %d aliases", name, maxAliases)
 }
 
-// askServers tries the servers in turn and returns the first conclusive response.
+// askServers tries the servers in turn and returns the first conclusive response. Simple
+// servers set no flags at all, so a lame response counts if every server gives one.
 func (r *Resolver) askServers(ctx context.Context, name string, kind uint16) (response *dns.Msg, err error) {
 	err = errors.New("no DNS server is configured")
 	for range attempts {
+		lame := 0
 		for _, server := range r.servers {
 			switch response, err = r.query(ctx, server, name, kind); {
 			case err != nil:
@@ -61,12 +63,24 @@ func (r *Resolver) askServers(ctx context.Context, name string, kind uint16) (re
 				err = fmt.Errorf("%s returned %s", server, dns.RcodeToString[response.Rcode])
 			case isReferral(response):
 				err = fmt.Errorf("%s returned a referral: use a recursive resolver or the zone's own name servers", server)
+			case isLame(response):
+				lame++
+				if lame == len(r.servers) {
+					return response, nil
+				}
+				err = fmt.Errorf("%s returned no records, but is neither authoritative nor recursive", server)
 			default:
 				return response, nil
 			}
 		}
 	}
 	return nil, err
+}
+
+// isLame reports whether a response is empty and comes from a server that cannot know the name.
+func isLame(m *dns.Msg) bool {
+	isEmpty := m.Rcode == dns.RcodeSuccess && len(m.Answer) == 0
+	return isEmpty && !m.Authoritative && !m.RecursionAvailable
 }
 
 // isReferral reports whether a response points to other servers instead of saying that there are

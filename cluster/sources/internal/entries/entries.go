@@ -80,3 +80,8 @@ func (r *Resolver) Resolve(service string, all []Entry, lookups map[string]regis
 	}
 	return out
 }
+
+// Addresses returns the addresses that a host has in the last result.
+func (r *Resolver) Addresses(host string) []netip.Addr {
+	return r.last[host]
+}
