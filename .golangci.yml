@@ -138,9 +138,9 @@ linters:
         client:
           files: ["**/api/client/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/org/envoy-control-plane/api/wire]
+          allow: [github.com/org/envoy-control-plane/api/wire, github.com/org/envoy-control-plane/internal/apitoken]
           deny:
-            - {pkg: github.com/org/envoy-control-plane, desc: "api/client imports api/wire only: clients link it"}
+            - {pkg: github.com/org/envoy-control-plane, desc: "api/client imports only the wire and token formats: clients link it"}
         ecpctl:
           files: ["**/cmd/ecpctl/*.go", "**/cmd/ecpctl/**/*.go", "!$test"]
           list-mode: lax
@@ -149,6 +149,7 @@ linters:
             - github.com/org/envoy-control-plane/api/envoyfile
             - github.com/org/envoy-control-plane/api/wire
             - github.com/org/envoy-control-plane/deploy/bootstrap
+            - github.com/org/envoy-control-plane/internal/apitoken
             - github.com/org/envoy-control-plane/internal/atomicfile
             - github.com/org/envoy-control-plane/cmd/build
             - github.com/org/envoy-control-plane/cmd/ecpctl

@@ -12,7 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/apitoken"
 )
 
-const listTokensHint = `"ecpctl token list" shows the names of the cluster-issued tokens that are still valid.`
+const listNamesHint = `"ecpctl token list" shows the names of the cluster-issued tokens that are still valid.`
 
 func tokenRevoke(env *cli.Env) *cobra.Command {
 	var signed bool
@@ -41,7 +41,7 @@ also leaked.`,
 		case reference.Form == apitoken.Join:
 			return cli.Refusal("this is a join token, so nothing was revoked", `Run "ecpctl join-tokens revoke" with its name.`)
 		case reference.Form == apitoken.Garbled && apitoken.MayContainValue(reference.ID):
-			return cli.Refusal("this is not exactly the value of a token, so nothing was revoked", listTokensHint)
+			return cli.Refusal("this is not exactly the value of a token, so nothing was revoked", listNamesHint)
 		case reference.Form == apitoken.Issued, reference.Form == apitoken.Garbled:
 			return revokeIssued(cmd.Context(), env, c, args[0], reference)
 		case signed || strings.Contains(reference.ID, wire.SignedToken):
@@ -62,7 +62,7 @@ func revokeIssued(ctx context.Context, env *cli.Env, c *client.Client, text stri
 		return cli.Refusal("this node is too old to revoke a token by its value, so nothing was revoked",
 			"Revoke it by name: ecpctl token revoke "+wire.ShellWord(reference.ID))
 	case client.CodeOf(err) == wire.CodeTokenNotFound:
-		return cli.WithHint(err, listTokensHint)
+		return cli.WithHint(err, listNamesHint)
 	}
 	return env.ShowDeleted("token "+reference.ID, d, err)
 }
