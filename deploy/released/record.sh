@@ -57,7 +57,7 @@ export JWT_SECRET
 enrolment=() # the node's flags for agents
 ready() { curl --silent --fail --output "$work/ready" "$ECP_SERVER/ready"; }
 start() {
-  ACME_DIRECTORIES=https://127.0.0.1:1/dir SOURCE_NETWORKS=127.0.0.0/8 STATE_BUDGET=200 envoy-control-plane serve --node-id node-0 --data-dir "$work/data" --bind 127.0.0.1 --http-port "$http" \
+  ECP_REGION=eu ACME_DIRECTORIES=https://127.0.0.1:1/dir SOURCE_NETWORKS=127.0.0.0/8 STATE_BUDGET=200 envoy-control-plane serve --node-id node-0 --data-dir "$work/data" --bind 127.0.0.1 --http-port "$http" \
     --metrics-port "$metrics" --xds-port "$xds" --raft-port "$raft" --gossip-port "$gossip" \
     --secrets-key-file "$work/secrets.key" --proxy-grace 1s --proxy-metrics-interval 10s "${enrolment[@]}" >>"$work/node.log" 2>&1 &
   node=$!
@@ -486,6 +486,16 @@ if [ "$level" -ge 36 ]; then # A proxy restarts twice, and is held until the cha
   within 60 "the proxy is held" sick '.restart_role.name == "held"'
   ecpctl rollout abort --fleet looping
   within 60 "the proxy has no role" sick '.restart_role == null'
+fi
+if [ "$level" -ge 37 ]; then # A tenant's token is revoked, and one of its bindings narrowed.
+  api PUT /api/v1/tokens/leaked '{"role": "admin", "tenant": "acme"}' >/dev/null
+  ecpctl token revoke token:leaked
+  ecpctl bindings put narrowed --group support --role operator --tenant acme
+  ecpctl bindings put narrowed --group support --role viewer --tenant acme
+fi
+if [ "$level" -ge 39 ]; then
+  ecpctl endpoints put near 10.3.0.1:80
+  ecpctl expose near.example.com near --no-tls --prefer zone --fleet near
 fi
 as carol viewer
 if ecpctl create tenant refused; then die "a viewer may create tenants"; fi
