@@ -2,6 +2,7 @@ package xds
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"os"
@@ -201,7 +202,10 @@ func (f *fixture) run(s *Server) (address string, l *pendingConns, plain *handsh
 	go func() { served <- g.Serve(s.Listener(listener)) }()
 	t.Cleanup(func() {
 		g.Stop()
-		check(t, <-served)
+		// A test that opens no stream can end before Serve has begun.
+		if err := <-served; !errors.Is(err, grpc.ErrServerStopped) {
+			check(t, err)
+		}
 		cancel()
 		check(t, <-done)
 		s.mu.Lock()
