@@ -70,6 +70,8 @@ type verified struct {
 	principal fsm.Principal
 	groups    []string
 	email     Email
+	// jti is the token's claim of that name, if it has one.
+	jti string
 	// key is nil unless the token depends on a key of an identity provider.
 	key *providerKey
 	// ecdsa means that the signature has a second valid form.
@@ -215,7 +217,7 @@ func (a *Authenticator) verify(token string) (*verified, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	v := &verified{key: key, warning: names.groupsWarning(claims)}
+	v := &verified{jti: asString(claims["jti"]), key: key, warning: names.groupsWarning(claims)}
 	_, v.ecdsa = parsed.Method.(*jwt.SigningMethodECDSA)
 	if v.principal, err = principalOf(claims); err != nil {
 		return nil, err

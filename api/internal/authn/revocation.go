@@ -13,10 +13,11 @@ import (
 )
 
 // isRevoked reports whether a token is revoked by its ID, or by the fingerprint of any of its spellings.
+// Each counts with and without the subject, which the audit log adds only if there is a display name.
 func (v *verified) isRevoked(access *fsm.Access, token string) bool {
-	return access.TokenRevoked(v.principal.Credential) || slices.ContainsFunc(spellings(token, v.ecdsa), func(text string) bool {
-		name := apitoken.SignedCredential(sha256.Sum256([]byte(text)))
-		return access.TokenRevoked(name, v.principal.ID+" "+name)
+	isListed := func(id string) bool { return access.TokenRevoked(id, v.principal.ID+" "+id) }
+	return v.jti != "" && isListed(v.jti) || slices.ContainsFunc(spellings(token, v.ecdsa), func(text string) bool {
+		return isListed(apitoken.SignedCredential(sha256.Sum256([]byte(text))))
 	})
 }
 
