@@ -182,3 +182,34 @@ func TestRestoreListsTheGrantsOfDeletedTenants(t *testing.T) {
 		}
 	}
 }
+
+// A tenant that has come back has a new history, so the same backup replaces it again.
+func TestRepeatedRestoreListsTheGrantsThatItEnds(t *testing.T) {
+	t.Parallel()
+	r := newIssuer(t)
+	r.put("/api/v1/tenants/acme", "{}", r.root...).is(201)
+	const admin = `{"role":"admin","tenant":"acme"}`
+	r.issue("kept", admin)
+	backup := string(r.get(snapshotPath, r.root...).raw)
+	headers := append([]string{"Content-Type", wire.MediaSnapshot}, r.root...)
+	r.delete("/api/v1/tenants/acme", r.root...).is(200)
+	r.put(snapshotPath, backup, headers...).is(200)
+
+	newer := r.issue("newer", admin).Token
+	r.issue("elsewhere", `{"role":"viewer","tenant":"default"}`)
+	r.put(bindingPath+"web", `{"group":"web","role":"viewer","tenant":"acme"}`, r.root...).is(201)
+	want := []wire.RestoredGrant{
+		{Kind: "token", Name: "kept", Role: "admin", Tenant: "acme"},
+		{Kind: "token", Name: "newer", Role: "admin", Tenant: "acme", Omitted: wire.OmittedNewer},
+		{Kind: "binding", Name: "web", Holder: "web", Role: "viewer", Tenant: "acme", Omitted: wire.OmittedNewer},
+	}
+	for _, query := range []string{"?dry_run=true", ""} {
+		got := decoded[wire.Restored](r.put(snapshotPath+query, backup, headers...), 200)
+		if got.Grants == nil || !slices.Equal(*got.Grants, want) {
+			t.Errorf("%q lists %+v, want %+v", query, got.Grants, want)
+		}
+		if r.accepts(newer) != got.DryRun {
+			t.Errorf("%q: the newer token is valid: %t", query, r.accepts(newer))
+		}
+	}
+}

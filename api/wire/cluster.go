@@ -176,7 +176,7 @@ type Restored struct {
 	Grants *[]RestoredGrant `json:"grants,omitempty"`
 }
 
-// RestoredGrant is a token or role binding in a backup, whose tenant a restore brings back.
+// RestoredGrant is a token or role binding whose tenant a restore brings back.
 type RestoredGrant struct {
 	// Kind is "token" or "binding".
 	Kind string `json:"kind"`
@@ -198,6 +198,9 @@ const (
 	OmittedDoubtful = "doubtful"
 	// OmittedNameTaken means that a grant for another scope has the name.
 	OmittedNameTaken = "name_taken"
+	// OmittedNewer means that the grant is not in the backup, and ends because the restore replaces its
+	// tenant. That happens if the tenant was deleted after the backup, and then created or restored again.
+	OmittedNewer = "newer"
 )
 
 // PausedFleet is a fleet whose proxies get the revision Served, or else Stable, after a restore, until

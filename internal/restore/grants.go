@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 // Grants lists the tokens and role bindings of the tenants that a restore brings back, and says which of
-// them it omits. It applies the restore to a copy of the state, so that it cannot disagree with the real one.
+// them it omits or ends. It applies the restore to a copy of the state, so that it cannot disagree with the
+// real one.
 func Grants(current *fsm.State, backup *fsm.Backup) (grants []wire.RestoredGrant) {
 	restored, ok := simulate(current, backup)
 	if !ok {
@@ -24,8 +27,7 @@ func Grants(current *fsm.State, backup *fsm.Backup) (grants []wire.RestoredGrant
 	}
 	access := restored.Access()
 	for k := range backup.Access().Tokens("") {
-		hasExpired := k.ExpiresAt != 0 && k.ExpiresAt <= current.Stamp()
-		if !returns[k.Grant.Tenant] || hasExpired {
+		if !returns[k.Grant.Tenant] || hasExpired(k, current) {
 			continue
 		}
 		grant := describe("token", k.Name, k.Grant)
@@ -38,14 +40,42 @@ func Grants(current *fsm.State, backup *fsm.Backup) (grants []wire.RestoredGrant
 		if !returns[b.Grant.Tenant] {
 			continue
 		}
-		grant := describe("binding", b.Name, b.Grant)
-		grant.Holder = cmp.Or(b.Subject, b.Group, b.Email)
+		grant := describeBinding(b)
 		if row, _ := access.Binding(b.Name); row != b {
 			grant.Omitted = reasonToOmit(access.BindingSince(backup.Access(), b))
 		}
 		grants = append(grants, grant)
 	}
+	return append(grants, newerGrants(current, access, returns)...)
+}
+
+// newerGrants lists the current grants that end because the restore replaces their tenant.
+func newerGrants(current *fsm.State, restored *fsm.Access, returns map[string]bool) (grants []wire.RestoredGrant) {
+	for k := range current.Access().Tokens("") {
+		if !returns[k.Grant.Tenant] || hasExpired(k, current) {
+			continue
+		}
+		if row, _ := restored.Token(k.Name); !proto.Equal(row, k) {
+			grants = append(grants, describe("token", k.Name, k.Grant))
+		}
+	}
+	for b := range current.Access().Bindings("") {
+		if !returns[b.Grant.Tenant] {
+			continue
+		}
+		row, exists := restored.Binding(b.Name)
+		if !exists || describeBinding(row) != describeBinding(b) {
+			grants = append(grants, describeBinding(b))
+		}
+	}
+	for i := range grants {
+		grants[i].Omitted = wire.OmittedNewer
+	}
 	return grants
+}
+
+func hasExpired(k *fsmpb.Token, st *fsm.State) bool {
+	return k.ExpiresAt != 0 && k.ExpiresAt <= st.Stamp()
 }
 
 // simulate returns the state after a restore, unless the restore would be refused.
@@ -62,6 +92,12 @@ func simulate(current *fsm.State, backup *fsm.Backup) (*fsm.State, bool) {
 
 func describe(kind, name string, g *fsmpb.Grant) wire.RestoredGrant {
 	return wire.RestoredGrant{Kind: kind, Name: name, Role: strings.ToLower(g.Role.String()), Tenant: g.Tenant, Fleet: g.Fleet}
+}
+
+func describeBinding(b *fsmpb.Binding) wire.RestoredGrant {
+	grant := describe("binding", b.Name, b.Grant)
+	grant.Holder = cmp.Or(b.Subject, b.Group, b.Email)
+	return grant
 }
 
 func reasonToOmit(history fsm.GrantHistory) string {

@@ -41,6 +41,8 @@ func RestoredGrant(g wire.RestoredGrant) string {
 			"than the cluster can remember; create it again if it is needed"
 	case wire.OmittedNameTaken:
 		return "warning: the restore omits the " + grant + ", because its name is now used in another scope"
+	case wire.OmittedNewer:
+		return "warning: the restore ends the " + grant + ", which is newer than the backup; create it again if it is needed"
 	}
 	return "warning: the restore omits the " + grant + ": " + g.Omitted
 }
