@@ -102,6 +102,11 @@ func TestSignedTokenIsRevokedByValue(t *testing.T) {
 	t.Parallel()
 	r := newIssuer(t)
 	value := strings.TrimPrefix(mint(t, "ann", "*", "viewer"), "Bearer ")
+	for _, garbled := range []string{"ECP_TOKEN=" + value, value + ",", value + value, value[:len(value)-44]} {
+		response := r.put(revokedTokenPath+garbled, "", r.root...)
+		response.refused(wire.CodeTokenNotFound)
+		r.wantSecret(value, response.raw)
+	}
 	response := r.put(revokedTokenPath+value, "", r.root...)
 	response.is(201)
 	r.wantSecret(value, response.raw)

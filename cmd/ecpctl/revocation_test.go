@@ -1,6 +1,12 @@
 package main
 
 import (
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,13 +15,14 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
+const signingSecret = "0123456789abcdef0123456789abcdef"
+
 // asClusterAdmin starts an API with authentication, and returns a function that runs ecpctl as its admin.
 func asClusterAdmin(t *testing.T) func(args ...string) *result {
 	t.Helper()
-	const secret = "0123456789abcdef0123456789abcdef"
-	server, _ := startAPI(t, secret)
+	server, _ := startAPI(t, signingSecret)
 	file := filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(file, []byte(secret), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(signingSecret), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	root := ecpctl(t, server, "", "token", "create", "--secret-file", file, "--subject", "root", "--role", "admin").exits(cli.ExitDone).out
@@ -51,6 +58,56 @@ func TestRevokeIssuedToken(t *testing.T) {
 		revoke(successor, "ECP_TOKEN="+successor, flag).exits(cli.ExitFailed).complains("nothing was revoked")
 		run("--token", successor, "whoami").exits(cli.ExitDone)
 	}
+}
+
+func TestRevokeRefusesMiscopiedSignedToken(t *testing.T) {
+	t.Parallel()
+	run := asClusterAdmin(t)
+	file := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(file, []byte(signingSecret), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	created := run("token", "create", "--secret-file", file, "--subject", "ann", "--role", "admin").exits(cli.ExitDone)
+	value := strings.TrimSpace(created.out)
+	hash := fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(value)))
+	id := hash[:len("sha256:")+16]
+	for _, args := range [][]string{
+		{hash}, {id[:len(id)-1]}, {id + " "}, {`"` + id + `"`},
+		{value[:len(value)-4]}, {value + ","}, {"ECP_TOKEN=" + value}, {"ECP_TOKEN=" + value, "--signed"},
+	} {
+		r := run(append([]string{"token", "revoke"}, args...)...)
+		if r.code != cli.ExitFailed || !strings.Contains(r.stderr, "nothing was revoked") {
+			t.Errorf("%q: exit code %d: %s%s", args, r.code, r.out, r.stderr)
+		}
+		if strings.Contains(r.out+r.stderr, value[len(value)-40:len(value)-20]) {
+			t.Errorf("%q: the output has the token's value", args)
+		}
+	}
+	run("token", "revoke", "--signed", "sha256:1").exits(cli.ExitDone) // a jti claim can be any text
+	run("--token", value, "whoami").exits(cli.ExitDone)
+	run("token", "revoke", "ann "+id).exits(cli.ExitDone)
+	run("--token", value, "whoami").exits(cli.ExitFailed).complains("revoked")
+}
+
+// An older node accepts the name of a cluster-issued token as a jti claim, and leaves the token valid.
+func TestRevokeNameAsSignedOnOlderNode(t *testing.T) {
+	t.Parallel()
+	server, _ := startAPI(t, "")
+	target, err := url.Parse(server)
+	if err != nil {
+		t.Fatal(err)
+	}
+	mux := http.NewServeMux()
+	mux.Handle("/", httputil.NewSingleHostReverseProxy(target))
+	mux.HandleFunc("PUT /api/v1/revoked-tokens/ci", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"name":"ci","index":1}`)
+	})
+	older := httptest.NewServer(mux)
+	defer older.Close()
+	ecpctl(t, server, "", "token", "create", "--subject", "ci", "--role", "admin").exits(cli.ExitDone)
+	ecpctl(t, older.URL, "", "token", "revoke", "--signed", "ci").exits(cli.ExitDone).prints("is revoked")
+	ecpctl(t, server, "", "token", "revoke", "ci").exits(cli.ExitFailed).complains("no token")
 }
 
 func TestRestoreOmitsReplacedToken(t *testing.T) {

@@ -2,6 +2,7 @@ package apitoken_test
 
 import (
 	"bytes"
+	"encoding/base64"
 	"strings"
 	"testing"
 
@@ -33,6 +34,31 @@ func TestReferences(t *testing.T) {
 		got := apitoken.ParseReference(text)
 		if got.Form != want.Form || got.ID != want.ID || !bytes.Equal(got.Hash, want.Hash) {
 			t.Errorf("%q: got %+v, want %+v", text, got, want)
+		}
+	}
+}
+
+func TestSignatureLength(t *testing.T) {
+	for algorithm, size := range map[string]int{
+		"HS256": 32, "ES256": 64, "ES384": 96, "ES512": 132, "EdDSA": 64, "RS256": 256, "PS384": 384, "RS512": 512,
+	} {
+		encode := base64.RawURLEncoding.EncodeToString
+		value := encode([]byte(`{"alg":"`+algorithm+`"}`)) + ".e30." + encode(make([]byte, size))
+		for text, want := range map[string]bool{value: false, value[:len(value)-1]: true, value + "A": true} {
+			if got := apitoken.ParseReference(text); got.Form != apitoken.Signed || got.WrongLength != want {
+				t.Errorf("%s with %d of %d characters: got %+v", algorithm, len(text), len(value), got)
+			}
+		}
+	}
+}
+
+func TestJoinTokenWithinOtherText(t *testing.T) {
+	for text, want := range map[string]apitoken.Form{
+		"TOKEN=ecpjoin1." + strings.Repeat("A", 80): apitoken.Join,
+		"my-ecpjoin1.job": apitoken.Plain,
+	} {
+		if got := apitoken.ParseReference(text).Form; got != want {
+			t.Errorf("%q has the form %d, want %d", text, got, want)
 		}
 	}
 }

@@ -17,7 +17,7 @@ const (
 	Signed
 	// Join is the value of a join token.
 	Join
-	// Garbled contains the start of a cluster-issued token's value, but is none. It may still be a name.
+	// Garbled contains the start of a token's value, but is none. It may still be a name.
 	Garbled
 )
 
@@ -29,6 +29,8 @@ type Reference struct {
 	ID string
 	// Hash is set if the text was the value of a cluster-issued token.
 	Hash []byte
+	// WrongLength is set if the signature of a Signed token has probably been cut or extended.
+	WrongLength bool
 }
 
 // ParseReference determines what a text refers to. A value may have been copied with its surroundings:
@@ -45,9 +47,9 @@ func ParseReference(text string) Reference {
 	switch {
 	case isCredential && name != "":
 		return Reference{Form: Issued, ID: name}
-	case strings.HasPrefix(bare, "eyJ") && strings.Count(bare, ".") == 2:
-		return Reference{Form: Signed, ID: SignedCredential(sha256.Sum256([]byte(bare)))}
-	case strings.HasPrefix(bare, JoinPrefix):
+	case signedValue.MatchString(bare):
+		return Reference{Form: Signed, ID: SignedCredential(sha256.Sum256([]byte(bare))), WrongLength: hasWrongLength(bare)}
+	case strings.HasPrefix(bare, JoinPrefix), len(text) > maxNameLength && strings.Contains(text, JoinPrefix):
 		return Reference{Form: Join, ID: text}
 	case strings.HasPrefix(bare, Prefix) || MayContainValue(text):
 		return Reference{Form: Garbled, ID: text}
@@ -55,8 +57,9 @@ func ParseReference(text string) Reference {
 	return Reference{Form: Plain, ID: text}
 }
 
-// MayContainValue reports whether a text has room for a whole cluster-issued token after its prefix.
+// MayContainValue reports whether a text contains a signed token, or has room for a whole
+// cluster-issued one after its prefix.
 func MayContainValue(text string) bool {
 	_, rest, found := strings.Cut(text, Prefix)
-	return found && len(rest) > secretLength
+	return found && len(rest) > secretLength || mayContainSigned(text)
 }

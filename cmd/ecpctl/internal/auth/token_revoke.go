@@ -44,9 +44,14 @@ also leaked.`,
 			return cli.Refusal("this is not exactly the value of a token, so nothing was revoked", listNamesHint)
 		case reference.Form == apitoken.Issued, reference.Form == apitoken.Garbled:
 			return revokeIssued(cmd.Context(), env, c, args[0], reference)
-		case signed || strings.Contains(reference.ID, wire.SignedToken):
-			w, err := c.RevokeSignedToken(cmd.Context(), reference.ID, wire.RevocationPut{Message: message})
-			return env.ShowResult(w, err, func(t *cli.Table) { t.Line("token %s is revoked", cli.Clean(w.Name)) })
+		case signed, apitoken.IsSignedCredential(reference.ID) && !reference.WrongLength:
+			return revokeSigned(cmd.Context(), env, c, reference, message)
+		case reference.WrongLength:
+			return cli.Refusal("the token's signature has an unexpected length, so nothing was revoked",
+				"Copy the whole token. If you already have, run the command again with --signed.")
+		case strings.Contains(reference.ID, wire.SignedToken):
+			return cli.Refusal("this is not exactly the ID of a signed token, so nothing was revoked",
+				`Copy it from "ecpctl audit": it ends with 16 hexadecimal digits. If it is a jti claim, add --signed.`)
 		}
 		d, err := c.RevokeToken(cmd.Context(), reference.ID)
 		return env.ShowDeleted("token "+reference.ID, d, err)
@@ -65,4 +70,17 @@ func revokeIssued(ctx context.Context, env *cli.Env, c *client.Client, text stri
 		return cli.WithHint(err, listNamesHint)
 	}
 	return env.ShowDeleted("token "+reference.ID, d, err)
+}
+
+// revokeSigned revokes a signed token, and any cluster-issued token that has its ID as a name. Older nodes
+// do only the former, and report success.
+func revokeSigned(ctx context.Context, env *cli.Env, c *client.Client, reference apitoken.Reference, message string) error {
+	w, err := c.RevokeSignedToken(ctx, reference.ID, wire.RevocationPut{Message: message})
+	if err == nil && !apitoken.IsSignedCredential(reference.ID) {
+		_, err = c.RevokeToken(ctx, reference.ID)
+		if client.CodeOf(err) == wire.CodeTokenNotFound {
+			err = nil
+		}
+	}
+	return env.ShowResult(w, err, func(t *cli.Table) { t.Line("token %s is revoked", cli.Clean(w.Name)) })
 }
