@@ -198,8 +198,9 @@ const (
 	OmittedDoubtful = "doubtful"
 	// OmittedNameTaken means that a grant for another scope has the name.
 	OmittedNameTaken = "name_taken"
-	// OmittedNewer means that the grant is not in the backup, and ends because the restore replaces its
-	// tenant. That happens if the tenant was deleted after the backup, and then created or restored again.
+	// OmittedNewer means that the grant is not in the backup, and ends because the restore replaces
+	// its tenant. That happens if the tenant was deleted after the backup, and then created or
+	// restored again.
 	OmittedNewer = "newer"
 )
 

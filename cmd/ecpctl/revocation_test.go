@@ -89,7 +89,8 @@ func TestRevokeRefusesMiscopiedSignedToken(t *testing.T) {
 	run("--token", value, "whoami").exits(cli.ExitFailed).complains("revoked")
 }
 
-// An older node accepts the name of a cluster-issued token as a jti claim, and leaves the token valid.
+// An older node accepts the name of a cluster-issued token as a jti claim, and leaves the token
+// valid.
 func TestRevokeNameAsSignedOnOlderNode(t *testing.T) {
 	t.Parallel()
 	server, _ := startAPI(t, "")

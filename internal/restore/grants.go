@@ -11,9 +11,9 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// Grants lists the tokens and role bindings of the tenants that a restore brings back, and says which of
-// them it omits or ends. It applies the restore to a copy of the state, so that it cannot disagree with the
-// real one.
+// Grants lists the tokens and role bindings of the tenants that a restore brings back, and says
+// which of them it omits or ends. It applies the restore to a copy of the state, so that it cannot
+// disagree with the real one.
 func Grants(current *fsm.State, backup *fsm.Backup) (grants []wire.RestoredGrant) {
 	restored, ok := simulate(current, backup)
 	if !ok {

@@ -12,8 +12,9 @@ import (
 	"github.com/org/envoy-control-plane/internal/pki"
 )
 
-// isRevoked reports whether a token is revoked by its ID, or by the fingerprint of any of its spellings.
-// Each counts with and without the subject, which the audit log adds only if there is a display name.
+// isRevoked reports whether a token is revoked by its ID, or by the fingerprint of any of its
+// spellings. Each counts with and without the subject, which the audit log adds only if there is a
+// display name.
 func (v *verified) isRevoked(access *fsm.Access, token string) bool {
 	isListed := func(id string) bool { return access.TokenRevoked(id, v.principal.ID+" "+id) }
 	return v.jti != "" && isListed(v.jti) || slices.ContainsFunc(spellings(token, v.ecdsa), func(text string) bool {

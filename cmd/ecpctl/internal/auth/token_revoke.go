@@ -72,8 +72,8 @@ func revokeIssued(ctx context.Context, env *cli.Env, c *client.Client, text stri
 	return env.ShowDeleted("token "+reference.ID, d, err)
 }
 
-// revokeSigned revokes a signed token, and any cluster-issued token that has its ID as a name. Older nodes
-// do only the former, and report success.
+// revokeSigned revokes a signed token, and any cluster-issued token that has its ID as a name.
+// Older nodes do only the former, and report success.
 func revokeSigned(ctx context.Context, env *cli.Env, c *client.Client, reference apitoken.Reference, message string) error {
 	w, err := c.RevokeSignedToken(ctx, reference.ID, wire.RevocationPut{Message: message})
 	if err == nil && !apitoken.IsSignedCredential(reference.ID) {
