@@ -201,8 +201,23 @@ func matchesNoCall(match *routev3.RouteMatch) bool {
 	if fraction := match.GetRuntimeFraction(); fraction != nil && fraction.GetDefaultValue().GetNumerator() == 0 {
 		return true
 	}
-	start := match.GetPrefix() + match.GetPath()
-	return start != "" && !strings.HasPrefix(start, "/")
+	switch specifier := match.GetPathSpecifier().(type) {
+	case *routev3.RouteMatch_Prefix:
+		return !beginsCallPath(specifier.Prefix)
+	case *routev3.RouteMatch_Path:
+		hasMethod := strings.Count(specifier.Path, "/") == 2 && !strings.HasSuffix(specifier.Path, "/")
+		return !beginsCallPath(specifier.Path) || !hasMethod
+	}
+	return false
+}
+
+// beginsCallPath reports whether the path of some call starts with a prefix.
+func beginsCallPath(prefix string) bool {
+	rest, isAbsolute := strings.CutPrefix(prefix, "/")
+	if !isAbsolute {
+		return prefix == ""
+	}
+	return !strings.HasPrefix(rest, "/") && strings.Count(rest, "/") <= 1
 }
 
 func matchesEveryCall(match *routev3.RouteMatch) bool {
