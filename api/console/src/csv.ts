@@ -11,13 +11,16 @@ export function fields<Row>(...names: (keyof Row & string)[]): Columns<Row> {
   return Object.fromEntries(names.map((name) => [name, (row: Row) => row[name] as Cell]));
 }
 
+/** Excel reads a file as UTF-8 only if it starts with this. ecpctl omits it, because its output goes to scripts. */
+const byteOrderMark = "\uFEFF";
+
 /** Has the browser save rows as a file. */
 export function downloadCSV<Row>(name: string, columns: Columns<Row>, rows: Row[]) {
   const readers = Object.values(columns);
   const records = [Object.keys(columns), ...rows.map((row) => readers.map((read) => formatCell(read(row))))];
   const lines = records.map((record) => record.map(quote).join(",") + "\r\n");
   const anchor = document.createElement("a");
-  anchor.href = URL.createObjectURL(new Blob(lines, { type: "text/csv;charset=utf-8" }));
+  anchor.href = URL.createObjectURL(new Blob([byteOrderMark, ...lines], { type: "text/csv;charset=utf-8" }));
   anchor.download = name;
   anchor.click();
   setTimeout(() => URL.revokeObjectURL(anchor.href), 60_000); // the browser reads it after the click

@@ -74,7 +74,11 @@ func (b *browser) download(title string) string {
 		}
 		return len(content) > 0
 	})
-	return string(content)
+	text, hasMark := strings.CutPrefix(string(content), "\uFEFF")
+	if !hasMark {
+		b.t.Errorf("the file of %s has no byte order mark, which Excel needs", title)
+	}
+	return text
 }
 
 // downloadBoth returns a report's file, and the CSV of the command that the page shows below it.
