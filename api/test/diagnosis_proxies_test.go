@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -131,7 +132,40 @@ func TestProblemsOfSilentProxies(t *testing.T) {
 
 	// A proxy that owes only an ACK for endpoints is synced, so the list of pending proxies omits it.
 	p.reportOverdue(fsmpb.ProxySync_SYNCED, ids[1:]...)
-	contains(t, p.get(problemsPath).lists(lagging, unchecked), "ecpctl proxies get p-01")
+	contains(t, p.get(problemsPath).lists(lagging, unchecked), "ecpctl proxies --fleet edge --status connected")
+
+	// The command also lists all of them if only the first is pending.
+	p.reportOverdue(fsmpb.ProxySync_SYNCED, ids...)
+	p.node.set(func(n *node) {
+		answers, _ := n.gather(&fsmpb.Query{})
+		answers[0].GetStreams().GetStreams()[0].Sync = fsmpb.ProxySync_PENDING
+	})
+	contains(t, p.get(problemsPath).lists(lagging, unchecked), "(and 2 more)", "ecpctl proxies --fleet edge --status connected")
+}
+
+func TestOlderNodeIsNotCalledUnresponsive(t *testing.T) {
+	t.Parallel()
+	p := newPopulation(t)
+	p.arrive("p", 1, "", "")
+	p.node.set(func(n *node) {
+		n.gather = func(q *fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
+			failed := map[string]error{"n3": context.DeadlineExceeded}
+			if q.GetTenant() != nil {
+				failed["n2"] = fsm.Refusal(fsm.CodeInvalid, "unknown query")
+			}
+			return nil, failed
+		}
+	})
+	type page struct {
+		Items   []any              `json:"items"`
+		Missing []wire.MissingNode `json:"missing"`
+	}
+	for _, path := range []string{"proxies?status=pending", "proxy-groups?by=zone"} {
+		missing := decoded[page](p.get("/api/v1/tenants/default/"+path), 200).Missing
+		if len(missing) != 2 || !strings.Contains(missing[0].Reason, "older version") || missing[1].Reason != "it does not answer" {
+			t.Errorf("%s: the missing nodes are %v", path, missing)
+		}
+	}
 }
 
 func TestCausesNameWhatProxiesShare(t *testing.T) {

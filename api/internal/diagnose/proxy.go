@@ -18,6 +18,9 @@ import (
 // hotRestartGrace is how long two Envoys may share an ID: Envoy's default --parent-shutdown-time-s.
 const hotRestartGrace = 15 * time.Minute
 
+// maxLaggingQueried is the size of the largest group of lagging proxies that are all looked up.
+const maxLaggingQueried = 100
+
 // proxyGroup has the proxies of a fleet that have the same kind of problem.
 type proxyGroup struct {
 	fleet  string
@@ -28,22 +31,33 @@ type proxyGroup struct {
 	healthy []*fsmpb.Proxy
 }
 
-// checkProxies lists one problem for each proxyGroup. The nodes are asked only about one proxy of each.
+// queried returns the proxies about which the nodes are asked. One is enough for the cause, but the
+// command that lists lagging proxies depends on all of them.
+func (g proxyGroup) queried() []*fsmpb.Proxy {
+	if g.code == diagnosis.ProxiesLagging && len(g.rows) <= maxLaggingQueried {
+		return g.rows
+	}
+	return g.rows[:1]
+}
+
+// checkProxies lists one problem for each proxyGroup.
 func (t *tenantCheckup) checkProxies(ctx context.Context) {
 	groups := t.groupProxies()
 	var examples []*fsmpb.Proxy
 	for _, group := range groups {
-		examples = append(examples, group.rows[0])
+		examples = append(examples, group.queried()...)
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkupQueryTimeout)
 	defer cancel()
 	reports, _ := t.service.deps.Proxies.StreamReports(ctx, t.tenant, examples...) // the check of the nodes lists missing ones
 	meant := proxies.FleetSuggester(t.view, t.st)
 	for _, group := range groups {
-		row := group.rows[0]
-		example := t.service.deps.Proxies.ProxyJSON(t.view, t.st, row, reports[row.GetId()], t.agents, meant)
-		if example.Problem != nil {
-			t.addProxyGroup(group, example)
+		var known []wire.Proxy
+		for _, row := range group.queried() {
+			known = append(known, t.service.deps.Proxies.ProxyJSON(t.view, t.st, row, reports[row.GetId()], t.agents, meant))
+		}
+		if known[0].Problem != nil {
+			t.addProxyGroup(group, known)
 		}
 	}
 	t.checkAgents()
@@ -51,13 +65,20 @@ func (t *tenantCheckup) checkProxies(ctx context.Context) {
 	t.checkProxyQuota()
 }
 
-func (t *tenantCheckup) addProxyGroup(group proxyGroup, example wire.Proxy) {
+// addProxyGroup adds a group's problem. known describes its queried proxies.
+func (t *tenantCheckup) addProxyGroup(group proxyGroup, known []wire.Proxy) {
+	example := known[0]
 	cause := fmt.Sprintf("proxy %s: %s", oneOfMany(example.ID, len(group.rows)), example.Problem.Detail)
 	cause += sharedTraits(group.rows, group.healthy)
 	next := t.ecpctl("proxies", "get", example.ID)
-	// A proxy that owes only an ACK for endpoints or secrets is not pending.
-	if group.code == diagnosis.ProxiesLagging && len(group.rows) > 1 && example.Sync == wire.SyncPending {
-		next = t.ecpctl("proxies", "--fleet", group.fleet, "--status", wire.SyncPending)
+	if group.code == diagnosis.ProxiesLagging && len(group.rows) > 1 {
+		// A proxy that owes only an ACK for endpoints or secrets is not pending.
+		isNotPending := func(p wire.Proxy) bool { return p.Sync != wire.SyncPending }
+		status := wire.SyncPending
+		if len(known) < len(group.rows) || slices.ContainsFunc(known, isNotPending) {
+			status = wire.StatusConnected
+		}
+		next = t.ecpctl("proxies", "--fleet", group.fleet, "--status", status)
 	}
 	p := t.Add(group.code, diagnosis.Fleet(t.tenant, group.fleet), cause, next)
 	if group.code == diagnosis.ProxiesReject {

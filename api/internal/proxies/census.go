@@ -3,7 +3,6 @@ package proxies
 import (
 	"context"
 
-	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -43,8 +42,8 @@ type census struct {
 	state *fsm.State
 	// members are ordered by ID.
 	members []member
-	// missing are the nodes that did not report. Their proxies are pending.
-	missing []wire.MissingNode
+	// failed has the errors of the nodes that did not report. Their proxies are pending.
+	failed map[string]error
 }
 
 // takeCensus asks all nodes about a tenant's proxies.
@@ -76,7 +75,7 @@ func (s *Service) askForCensus(ctx context.Context, tenant string, summarize boo
 			fleetOf(name).reports.Add(a.GetNode(), report)
 		}
 	}
-	out = census{state: st, missing: rest.MissingNodes(failed)}
+	out = census{state: st, failed: failed}
 	for row := range st.Proxies(tenant, "") {
 		out.members = append(out.members, fleetOf(row.GetFleet()).take(row))
 	}

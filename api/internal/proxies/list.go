@@ -29,7 +29,7 @@ func (s *Service) listProxies(c *rest.Call, st *fsm.State) (any, error) {
 		return nil, err
 	}
 	candidates := recordedMembers(st, t.GetName(), f.fleet, p.After)
-	var missing []string
+	failed := map[string]error{}
 	if f.needsCensus {
 		all, err := s.takeCensus(c.Ctx, t.GetName())
 		if err != nil {
@@ -37,18 +37,17 @@ func (s *Service) listProxies(c *rest.Call, st *fsm.State) (any, error) {
 		}
 		st = all.state
 		candidates = all.after(p.After)
-		for _, m := range all.missing {
-			missing = append(missing, m.Node)
-		}
+		maps.Copy(failed, all.failed)
 	}
 	members, next := rest.TakePage(p, candidates, func(m member) string { return m.row.GetId() }, f.selects)
 	rows := make([]*fsmpb.Proxy, len(members))
 	for i, m := range members {
 		rows[i] = m.row
 	}
-	reports, failed := s.StreamReports(c.Ctx, t.GetName(), rows...)
+	reports, unreported := s.StreamReports(c.Ctx, t.GetName(), rows...)
+	maps.Copy(failed, unreported)
 	agentReports := s.deps.Agents.Reports(c.Ctx, agents.BriefQuery(st, t.GetName(), rows...))
-	p.Missing = rest.MissingNodes(failed, append(missing, agentReports.Missing...)...)
+	p.Missing = rest.MissingNodes(failed, agentReports.Missing...)
 	meant := FleetSuggester(c, st)
 	return rest.EncodePage(p, rows, next, (*fsmpb.Proxy).GetId, func(row *fsmpb.Proxy) (wire.Proxy, error) {
 		return s.ProxyJSON(c, st, row, reports[row.GetId()], agentReports, meant), nil
@@ -98,7 +97,7 @@ func (s *Service) listProxyGroups(c *rest.Call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Missing = all.missing
+	p.Missing = rest.MissingNodes(all.failed)
 	groups := map[string]*wire.ProxyGroup{}
 	for _, m := range all.members {
 		if !f.selects(m) {

@@ -2,11 +2,13 @@ package rest
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/peerwait"
 )
@@ -38,7 +40,18 @@ func MissingNodes(failed map[string]error, others ...string) []wire.MissingNode 
 	slices.Sort(nodes)
 	var out []wire.MissingNode
 	for _, node := range slices.Compact(nodes) {
-		out = append(out, wire.MissingNode{Node: node, Reason: "it does not answer"})
+		reason := "it does not answer"
+		if isUnknownQuery(failed[node]) {
+			reason = "it runs an older version, which cannot report this; finish the upgrade"
+		}
+		out = append(out, wire.MissingNode{Node: node, Reason: reason})
 	}
 	return out
+}
+
+// isUnknownQuery reports whether a node is too old for a query. Released nodes have no code for that
+// case, so only the message identifies it.
+func isUnknownQuery(err error) bool {
+	refusal, ok := errors.AsType[*fsm.Error](err)
+	return ok && refusal.Code == fsm.CodeInvalid && refusal.Detail == "unknown query"
 }
