@@ -1,12 +1,7 @@
 package gossip
 
 import (
-	"bytes"
 	"errors"
-	"log/slog"
-	"regexp"
-	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/memberlist"
 )
@@ -80,28 +75,3 @@ func (d *delegate) LocalState(bool) []byte { return nil }
 
 // MergeRemoteState implements memberlist.Delegate.
 func (d *delegate) MergeRemoteState([]byte, bool) {}
-
-// notDecrypted finds memberlist's lines about messages without the right key. memberlist logs a
-// refused join only at the level debug, although the joining node usually has the wrong settings.
-var notDecrypted = regexp.MustCompile(`(\[ERR\]|failed to join).*(no installed keys|[Dd]ecrypt|encryption is (not )?configured)`)
-
-// warnEvery is the time between two warnings about such messages.
-const warnEvery = 10 * time.Second
-
-// logWriter writes memberlist's log at the level debug. What an operator must know is a warning.
-type logWriter struct {
-	log  *slog.Logger
-	last atomic.Int64 // warning, in Unix nanoseconds
-}
-
-// Write implements io.Writer.
-func (w *logWriter) Write(p []byte) (int, error) {
-	line := string(bytes.TrimSpace(p))
-	now, last := time.Now().UnixNano(), w.last.Load()
-	if notDecrypted.MatchString(line) && now-last > int64(warnEvery) && w.last.CompareAndSwap(last, now) {
-		w.log.Warn("gossip: cannot decrypt a received message; check that all nodes have the same key in --gossip-key-file", "line", line)
-	} else {
-		w.log.Debug("gossip", "line", line)
-	}
-	return len(p), nil
-}
