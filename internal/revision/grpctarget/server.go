@@ -63,7 +63,7 @@ func (w *walker) addressFault(name string, listener *listenerv3.Listener) *Fault
 		sameHost = socket.GetAddress() == want.Addr().String()
 	}
 	port := socket.GetPortValue()
-	samePort := port == uint32(want.Port()) || port == 0 // In grpc-go, 0 matches any port.
+	samePort := port == uint32(want.Port()) || port == 0 // 0 matches any port.
 	if sameHost && samePort {
 		return nil
 	}

@@ -55,6 +55,7 @@ func TestServerAddress(t *testing.T) {
 		{proxyless.Go, "[::]:80", "::", 81, differs},
 		{proxyless.Go, "[::]:80", "0.0.0.0", 80, differs},
 		{proxyless.Go, "[::]:80", "::0", 80, differs},
+		{proxyless.CCore, "[::]:80", "::", 0, ""},
 		{proxyless.CCore, "[::]:80", "::0", 80, ""},
 		{proxyless.CCore, "0.0.0.0:80", "127.0.0.1", 80, differs},
 		{proxyless.CCore, "localhost:80", "127.0.0.1", 80, ""},
