@@ -157,7 +157,7 @@ func (st *stream) handle(r *session.Request, now time.Time) error {
 			st.server.hub.enrol(st)
 		}
 		st.publishTypes()
-		st.typesDue = st.typesDue || st.startsWithoutCDS(r)
+		st.typesDue = st.typesDue || st.showsNoCDS(r)
 		st.reportTypes()
 	}
 	return err

@@ -32,12 +32,16 @@ func (st *stream) publishTypes() {
 	st.subscribedTypes.Store(&urls)
 }
 
-// startsWithoutCDS reports whether the first request of a type shows that an Envoy does not use CDS on this
-// stream: a starting one asks for listeners only after its clusters. The record must say so before the
-// proxy's first reconnect, which may come sooner than allTypesAfter. st.mu is held.
-func (st *stream) startsWithoutCDS(r *session.Request) bool {
-	startsListeners := r.TypeURL == fsm.TypeListener && len(r.Initial) == 0 && r.Version == ""
-	return startsListeners && st.fresh && st.isEnvoy() && st.session.Subscription(fsm.TypeCluster) == nil
+// showsNoCDS reports whether the first request of a type suggests that an Envoy does not use CDS on this
+// stream. A starting one asks for listeners only after its clusters, and a reconnecting one does the same
+// unless it is warming. The record must say so before the proxy's next reconnect, which may come sooner
+// than allTypesAfter: a record without types would keep it pending forever. st.mu is held.
+func (st *stream) showsNoCDS(r *session.Request) bool {
+	if r.TypeURL != fsm.TypeListener || !st.isEnvoy() || st.session.Subscription(fsm.TypeCluster) != nil {
+		return false
+	}
+	isStarting := st.fresh && len(r.Initial) == 0 && r.Version == ""
+	return isStarting || st.earlierRecord() == nil
 }
 
 func (st *stream) startReportingTypes() {
@@ -80,19 +84,28 @@ func (st *stream) reportTypes() {
 	r.enqueue(p)
 }
 
+// earlierRecord returns the proxy's record, or nil if it had none before this stream.
+func (st *stream) earlierRecord() *fsmpb.Proxy {
+	r := st.server.reporter
+	row := r.proxyRow(st.id.Tenant, st.id.Proxy)
+	for _, s := range row.GetStreams() {
+		isThisStream := s.Node == r.config.NodeID && s.NodeStart == r.nodeStart() && s.Number == st.session.Number
+		if isThisStream && s.Since == row.FirstSeen {
+			return nil
+		}
+	}
+	return row
+}
+
 // UsesCDS implements the optional part of session.Host. Only a record from before this stream is evidence.
 // A proxy that also has streams of single services may get its clusters on one of those.
 func (st *stream) UsesCDS(usesLDS bool) bool {
-	r := st.server.reporter
-	row := r.proxyRow(st.id.Tenant, st.id.Proxy)
+	row := st.earlierRecord()
 	if !st.isEnvoy() || row == nil {
 		return false
 	}
-	for _, s := range row.Streams {
-		isThisStream := s.Node == r.config.NodeID && s.NodeStart == r.nodeStart() && s.Number == st.session.Number
-		if !s.Aggregated || isThisStream && s.Since == row.FirstSeen {
-			return false
-		}
+	if slices.ContainsFunc(row.Streams, func(s *fsmpb.Stream) bool { return !s.Aggregated }) {
+		return false
 	}
 	return slices.Contains(row.Types, fsm.TypeCluster) || len(row.Types) == 0 && usesLDS
 }

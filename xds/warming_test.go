@@ -207,7 +207,17 @@ func TestUnknownEnvoyIsNotTakenForWarming(t *testing.T) {
 		f.replace(cluster(t, "a", 1), listener(t, "l", 80))
 		c := f.connectAs(adsDelta, envoyNode())
 		c.resume(fsm.TypeListener, map[string]string{"l": "from elsewhere"})
-		c.accept("listener l")
+		listeners := c.accept("listener l")
+		f.wantSync("p1", 1, "SYNCED", 1)
+
+		// The record that the first stream has made is no evidence of CDS either.
+		time.Sleep(time.Second)
+		c.close()
+		time.Sleep(time.Second)
+		c = f.connectAs(adsDelta, envoyNode())
+		c.resume(fsm.TypeListener, listeners.versions)
+		time.Sleep(10 * time.Second)
+		c.wantNothing()
 		f.wantSync("p1", 1, "SYNCED", 1)
 	})
 }
