@@ -290,6 +290,31 @@ func TestHoldPausesAfterTwoLosses(t *testing.T) {
 	})
 }
 
+// An Envoy whose cluster never finishes warming stays silent on its next stream.
+func TestReconnectOfSilentCanariesDoesNotEndAPause(t *testing.T) {
+	scripted(t, "aaaaa", func(w *world) {
+		for _, e := range w.envoys {
+			e.silent = true
+		}
+		w.change()
+		w.sleep(2 * time.Minute)
+		w.want(fsmpb.Rollout_PAUSED)
+		for _, e := range w.envoys {
+			w.reconnect(e, true, time.Second)
+		}
+		for range 120 {
+			w.sleep(time.Second)
+			w.want(fsmpb.Rollout_PAUSED)
+		}
+
+		for _, e := range w.envoys {
+			e.silent = false
+			w.reconnect(e, true, time.Second)
+		}
+		w.arrives(0, 60)
+	})
+}
+
 // Canaries that are replaced while a step waits for approval are not held against the next change.
 func TestApprovalForgetsDepartures(t *testing.T) {
 	scripted(t, "aaaaa", func(w *world) {
