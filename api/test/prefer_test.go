@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -46,9 +47,8 @@ func newPreferringRig(t *testing.T, endpoints string, proxies ...string) *rig {
 	return r
 }
 
-// wantPriorityNote checks the only note of the status about priorities, as "CODE SUBJECT: CAUSE". An empty
-// text expects none.
-func (r *rig) wantPriorityNote(text string) {
+// priorityNotes returns the notes of the status about priorities, as "CODE SUBJECT: CAUSE".
+func (r *rig) priorityNotes() []string {
 	r.t.Helper()
 	var notes []string
 	for _, note := range decoded[wire.Status](r.get("/api/v1/status"), 200).Notes {
@@ -56,6 +56,13 @@ func (r *rig) wantPriorityNote(text string) {
 			notes = append(notes, fmt.Sprintf("%s %s: %s", note.Code, note.Subject, note.Cause))
 		}
 	}
+	return notes
+}
+
+// wantPriorityNote checks the only note about priorities. An empty text expects none.
+func (r *rig) wantPriorityNote(text string) {
+	r.t.Helper()
+	notes := r.priorityNotes()
 	if len(notes) != min(len(text), 1) || !strings.Contains(strings.Join(notes, ""), text) {
 		r.t.Errorf("the notes are %q, want %q", notes, text)
 	}
@@ -142,6 +149,65 @@ func TestStandbyWithoutAHealthCheckHasANote(t *testing.T) {
 	r.wantPriorityNote(`StandbyUnchecked app.example.com: service "web" has several priorities`)
 	r.patchSite("", `{"health_check":"/healthz"}`).is(200)
 	r.wantPriorityNote("")
+}
+
+func TestStandbyNoteFitsEachSite(t *testing.T) {
+	t.Parallel()
+	r := newPreferringRig(t, endpointsIn("eu/1", "us/1/1"), "eu/1")
+	r.patchSite("", `{"alias":["www.example.com"]}`).is(200)
+	r.wantPriorityNote("StandbyUnchecked app.example.com")
+
+	// Both sites use the same cluster.
+	otherPath := strings.Replace(exposedPath, "app.", "other.", 1)
+	r.send(http.MethodPatch, otherPath, `{"service":"web","tls":{"mode":"none"}}`).is(200)
+	if notes := r.priorityNotes(); len(notes) != 2 {
+		t.Errorf("the notes are %q, want one for each site", notes)
+	}
+
+	r.patchSite("", `{"health_check":"/healthz"}`).is(200)
+	r.send(http.MethodPatch, otherPath, `{"targets":["10.0.0.9:200"],"path":["/api=web"],"health_check":"/healthz"}`).is(200)
+	r.wantPriorityNote("the site's health check does not cover its path")
+}
+
+func TestPathWithAddressesDoesNotEndAPreference(t *testing.T) {
+	t.Parallel()
+	r := newPreferringRig(t, endpointsIn("eu/1"), "eu/1")
+	r.patchSite("", `{"prefer":"zone","path":["/static=10.0.0.9:200"]}`).is(200)
+	r.wantPriorityNote("")
+}
+
+func TestGRPCClientsNeedNoEjection(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withEnvoy, withSealer)
+	r.put(fleetPath, "").is(201)
+	r.put(webEndpointsPath, endpointsIn("eu/1")).is(201)
+	const resources = `{"upsert":[
+		{"@type":%q,"name":"web","type":"EDS","eds_cluster_config":{"eds_config":{"ads":{}}},
+			"metadata":{"filter_metadata":{"ecp.internal/nearest":{"prefer":"zone"}}}},
+		{"@type":%q,"name":"web","api_listener":{"api_listener":{
+			"@type":"type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",
+			"stat_prefix":"web",
+			"route_config":{"virtual_hosts":[
+				{"name":"all","domains":["*"],"routes":[{"match":{"prefix":""},"route":{"cluster":"web"}}]}]},
+			"http_filters":[{"name":"router",
+				"typed_config":{"@type":"type.googleapis.com/envoy.extensions.filters.http.router.v3.Router"}}]}}}]}`
+	r.post(changePath+"?dry_run=true", fmt.Sprintf(resources, fsm.TypeCluster, fsm.TypeListener), withReview...).findsNothing()
+}
+
+func TestTCPPreferenceNeedsAHealthCheck(t *testing.T) {
+	t.Parallel()
+	r := newPreferringRig(t, endpointsIn("eu/1"), "eu/1")
+	const documents = `{"documents":[
+		{"apiVersion":"gateway.networking.k8s.io/v1","kind":"Gateway","metadata":{"name":"db"},
+			"spec":{"gatewayClassName":"envoy","listeners":[{"name":"db","port":5432,"protocol":"TCP"}]}},
+		{"apiVersion":"gateway.networking.k8s.io/v1alpha2","kind":"TCPRoute","metadata":{"name":"db"},
+			"spec":{"parentRefs":[{"name":"db"}],"rules":[{"backendRefs":[{"name":"web","port":80}]}]}},
+		{"apiVersion":"gateway.envoyproxy.io/v1alpha1","kind":"BackendTrafficPolicy",
+			"metadata":{"name":"db","annotations":{"ecp.internal/settings":"{\"prefer\":\"zone\"}"}},
+			"spec":{%s"targetRefs":[{"group":"gateway.networking.k8s.io","kind":"TCPRoute","name":"db"}]}}]}`
+	const dryRun = changePath + "?dry_run=true"
+	r.post(dryRun, fmt.Sprintf(documents, ""), withReview...).finds(wire.CodePreferenceIneffective, "healthCheck.active")
+	r.post(dryRun, fmt.Sprintf(documents, `"healthCheck":{"active":{"type":"TCP"}},`), withReview...).findsNothing()
 }
 
 func TestPreferenceIsValidated(t *testing.T) {

@@ -22,10 +22,8 @@ func (r *Review) ineffectivePreferences(context.Context) ([]wire.FieldError, err
 		}
 		cluster, _ := r.to.Resource(fsm.TypeCluster, change.Name)
 		details = append(details, describeIneffective(advisor, r.change.Fleet, cluster)...)
-		for _, pitfall := range nearest.Pitfalls(cluster) {
-			if !r.to.IsGenerated(change.Name) {
-				details = append(details, fmt.Sprintf("cluster %s prefers the nearest endpoints, but %s", change.Name, pitfall))
-			}
+		for _, pitfall := range nearest.Pitfalls(r.to, cluster) {
+			details = append(details, fmt.Sprintf("cluster %s prefers the nearest endpoints, but %s", change.Name, pitfall))
 		}
 	}
 	for _, fleet := range r.users(fsmpb.Reference_ENDPOINTS, r.change.Services...) {

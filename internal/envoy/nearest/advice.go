@@ -153,19 +153,40 @@ func (a *Advisor) Overload(cluster *fsmpb.Resource) string {
 	return description
 }
 
-// Pitfalls returns the settings of a raw cluster that work badly with its preference. The translator
-// avoids them in the clusters that it generates.
-func Pitfalls(cluster *fsmpb.Resource) (pitfalls []string) {
+// Pitfalls returns the settings of a revision's cluster that work badly with its preference.
+func Pitfalls(revision *fsm.Revision, cluster *fsmpb.Resource) (pitfalls []string) {
 	var c clusterv3.Cluster
 	if p, _ := Of(cluster); !p.Valid() || proto.Unmarshal(cluster.Body, &c) != nil {
+		return nil
+	}
+	if revision.IsGenerated(cluster.Name) {
+		// The translator avoids the other pitfalls. Envoy's TCP proxy cannot retry at the next priority, so
+		// connections fail each time that the ejection of a dead endpoint expires.
+		isTCP := c.OutlierDetection != nil && len(c.TypedExtensionProtocolOptions) == 0
+		if isTCP && ServiceOf(cluster) != "" && len(c.HealthChecks) == 0 {
+			return []string{"TCP connections are not retried farther away, so some keep failing while nearby " +
+				"endpoints are down; add healthCheck.active to the BackendTrafficPolicy"}
+		}
 		return nil
 	}
 	if c.LbPolicy == clusterv3.Cluster_RING_HASH || c.LbPolicy == clusterv3.Cluster_MAGLEV {
 		pitfalls = append(pitfalls, "with consistent hashing, proxies in different places choose different endpoints for the same key")
 	}
-	if len(c.HealthChecks) == 0 && c.GetOutlierDetection().GetMaxEjectionPercent().GetValue() < 100 {
+	keepsDeadEndpoints := len(c.HealthChecks) == 0 && c.GetOutlierDetection().GetMaxEjectionPercent().GetValue() < 100
+	if keepsDeadEndpoints && !servesOnlyGRPCClients(revision) {
 		pitfalls = append(pitfalls, "Envoy keeps using nearby endpoints that are down; add health_checks, or outlier_detection "+
 			"with max_ejection_percent: 100, and give the routes a retry_priority of previous_priorities")
 	}
 	return pitfalls
+}
+
+// servesOnlyGRPCClients reports whether a revision has listeners, and all of them are API listeners. gRPC
+// fails over as soon as it cannot connect.
+func servesOnlyGRPCClients(revision *fsm.Revision) bool {
+	for listener := range revision.Resources(fsm.TypeListener) {
+		if encoded.Last(listener.Body, encoded.ListenerAPI) == nil {
+			return false
+		}
+	}
+	return revision.Len(fsm.TypeListener) > 0
 }
