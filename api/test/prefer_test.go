@@ -210,6 +210,16 @@ func TestTCPPreferenceNeedsAHealthCheck(t *testing.T) {
 	r.post(dryRun, fmt.Sprintf(documents, `"healthCheck":{"active":{"type":"TCP"}},`), withReview...).findsNothing()
 }
 
+// A site with a preference refuses --sticky alone.
+func TestAdviceForASplitAllowsForThePreference(t *testing.T) {
+	t.Parallel()
+	r := newPreferringRig(t, endpointsIn("eu/1"))
+	response := r.patchSite("", `{"prefer":"zone","sticky_target":true,"split":"10%=10.0.0.9:200"}`)
+	if changed := fmt.Sprint(decoded[map[string]any](response, 200)); !strings.Contains(changed, "--sticky --without prefer") {
+		t.Errorf("the response lacks the advice: %s", changed)
+	}
+}
+
 func TestPreferenceIsValidated(t *testing.T) {
 	t.Parallel()
 	r := newPreferringRig(t, endpointsIn("eu/1"))

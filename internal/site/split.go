@@ -312,6 +312,9 @@ func (p *Plan) adviseOnSplit(x *split) {
 	case p.patch.Split == "" && !changesSessions:
 	case spec.Sticky:
 		p.notice("split", "the cookie keeps each client on one side of the split, but a first request without it may reach the other side")
+	case spec.StickyTarget && spec.Prefer != "":
+		p.notice("split", "--sticky-target does not keep a client on one side of the split, so its requests reach both versions; "+
+			"add --sticky --without prefer")
 	case spec.StickyTarget:
 		p.notice("split", "--sticky-target does not keep a client on one side of the split, so its requests reach both versions; add --sticky")
 	}
