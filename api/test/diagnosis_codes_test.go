@@ -166,6 +166,17 @@ var problemCases = map[diagnosis.Code]problemCase{
 	diagnosis.NoProxies: {"note", "sites --fleet edge", func(x *installation) {
 		x.change(web, rawSites("shop"))
 	}},
+	diagnosis.PreferenceIneffective: {"note", "sites app.example.com --fleet edge", func(x *installation) {
+		x.exposeWeb(endpointsIn("/"))
+		x.patchSite("", `{"prefer":"zone"}`).is(200)
+	}},
+	diagnosis.ZoneOverloaded: {"note", "sites app.example.com --fleet edge", func(x *installation) {
+		x.exposeWeb(endpointsIn("eu/1", "eu/2", "eu/2"), "eu/1")
+		x.patchSite("", `{"prefer":"zone"}`).is(200)
+	}},
+	diagnosis.StandbyUnchecked: {"note", "sites app.example.com --fleet edge", func(x *installation) {
+		x.exposeWeb(endpointsIn("eu/1", "us/1/1"))
+	}},
 	diagnosis.ProxiesLagging: {"warning", "proxies get p", func(x *installation) {
 		x.connectProxy()
 		x.reportOverdue(fsmpb.ProxySync_PENDING, "p")

@@ -33,6 +33,13 @@ func newPreferringRig(t *testing.T, endpoints string, proxies ...string) *rig {
 	t.Helper()
 	r := newRig(t, withEnvoy, withSealer)
 	r.put(fleetPath, "").is(201)
+	r.exposeWeb(endpoints, proxies...)
+	return r
+}
+
+// exposeWeb is like newPreferringRig, for an existing fleet.
+func (r *rig) exposeWeb(endpoints string, proxies ...string) {
+	r.t.Helper()
 	r.put(webEndpointsPath, endpoints).is(201)
 	r.patchSite("", `{"service":"web","tls":{"mode":"none"}}`)
 	batch := &fsmpb.ReportProxies{Node: "n1", NodeStart: 1, Batch: 1}
@@ -44,7 +51,6 @@ func newPreferringRig(t *testing.T, endpoints string, proxies ...string) *rig {
 		})
 	}
 	r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_ReportProxies{ReportProxies: batch}})
-	return r
 }
 
 // priorityNotes returns the notes of the status about priorities, as "CODE SUBJECT: CAUSE".
