@@ -41,7 +41,8 @@ func (st *stream) showsNoCDS(r *session.Request) bool {
 		return false
 	}
 	isStarting := st.fresh && len(r.Initial) == 0 && r.Version == ""
-	return isStarting || st.earlierRecord() == nil
+	isUnknown := st.earlierRecord() == nil && st.server.stale.Load() == 0 // a stale state may lack the record
+	return isStarting || isUnknown
 }
 
 func (st *stream) startReportingTypes() {
