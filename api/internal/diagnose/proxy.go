@@ -18,7 +18,7 @@ import (
 // hotRestartGrace is how long two Envoys may share an ID: Envoy's default --parent-shutdown-time-s.
 const hotRestartGrace = 15 * time.Minute
 
-// maxLaggingQueried is the size of the largest group of lagging proxies that are all looked up.
+// maxLaggingQueried is the number of a fleet's lagging proxies that are looked up. They stand for the others.
 const maxLaggingQueried = 100
 
 // proxyGroup has the proxies of a fleet that have the same kind of problem.
@@ -32,10 +32,10 @@ type proxyGroup struct {
 }
 
 // queried returns the proxies about which the nodes are asked. One is enough for the cause, but the
-// command that lists lagging proxies depends on all of them.
+// command that lists lagging proxies depends on more of them.
 func (g proxyGroup) queried() []*fsmpb.Proxy {
-	if g.code == diagnosis.ProxiesLagging && len(g.rows) <= maxLaggingQueried {
-		return g.rows
+	if g.code == diagnosis.ProxiesLagging {
+		return g.rows[:min(len(g.rows), maxLaggingQueried)]
 	}
 	return g.rows[:1]
 }
@@ -75,7 +75,7 @@ func (t *tenantCheckup) addProxyGroup(group proxyGroup, known []wire.Proxy) {
 		// A proxy that owes only an ACK for endpoints or secrets is not pending.
 		isNotPending := func(p wire.Proxy) bool { return p.Sync != wire.SyncPending }
 		status := wire.SyncPending
-		if len(known) < len(group.rows) || slices.ContainsFunc(known, isNotPending) {
+		if slices.ContainsFunc(known, isNotPending) {
 			status = wire.StatusConnected
 		}
 		next = t.ecpctl("proxies", "--fleet", group.fleet, "--status", status)
