@@ -17,13 +17,11 @@ import (
 // A revocation is never refused for lack of room. Instead, one row without an ID replaces many, and
 // stands for every name. The rows are small and of a fixed size, so they count towards no quota.
 const (
-	// maxEndedGrantsPerTenant is the number of revoked, replaced or narrowed tokens and role bindings that
-	// the cluster remembers for a tenant. With more, it forgets them, and a restore of an earlier backup
-	// brings that tenant back without any of its tokens and role bindings.
+	// maxEndedGrantsPerTenant is the number of a tenant's revocations that the cluster remembers. With
+	// more, a restore of an earlier backup brings that tenant back without tokens and bindings.
 	maxEndedGrantsPerTenant = 5000
-	// maxEndedGrants is the number of revoked, replaced or narrowed tokens and role bindings that the
-	// cluster remembers for all tenants together. With more, it forgets them, and a restore of an earlier
-	// backup brings deleted tenants back without any of their tokens and role bindings.
+	// maxEndedGrants is the number of revocations that the cluster remembers for all tenants. With more,
+	// a restore of an earlier backup brings deleted tenants back without tokens and bindings.
 	maxEndedGrants = 50_000
 )
 
