@@ -2,6 +2,8 @@ package diagnose
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/diagnosis"
@@ -43,6 +45,29 @@ func quorumInOneLocation(nodes []*fsmpb.NodeReport) string {
 				return fmt.Sprintf("%s holds a quorum, %d of %d voters, so writes fail if it is lost; %s",
 					name, held, voters, spreadAdvice(len(regions)))
 			}
+		}
+	}
+	return quorumInMisspelledRegion(nodes, voters)
+}
+
+// quorumInMisspelledRegion returns the cause of the note if regions whose names differ only in case
+// hold a quorum together. The leader takes them for separate regions when it places the voters.
+func quorumInMisspelledRegion(nodes []*fsmpb.NodeReport, voters int) string {
+	spellings := map[string][]string{} // one for each voter, by the name in lower case
+	for _, n := range nodes {
+		if n.GetVoter() && n.GetRegion() != "" {
+			key := strings.ToLower(n.GetRegion())
+			spellings[key] = append(spellings[key], n.GetRegion())
+		}
+	}
+	for _, names := range spellings {
+		held := len(names)
+		slices.Sort(names)
+		names = slices.Compact(names)
+		if len(names) > 1 && held > voters/2 {
+			return fmt.Sprintf("region %s (also spelled %s) holds a quorum, %d of %d voters, so writes fail if it is lost; "+
+				"region names are case-sensitive, so give its nodes the same --region",
+				names[0], strings.Join(names[1:], ", "), held, voters)
 		}
 	}
 	return ""

@@ -24,6 +24,10 @@ func TestQuorumInOneLocation(t *testing.T) {
 		"eu/a eu/a us/a":                 "zone a of region eu holds",
 		"eu/a eu/b eu/c us/a us/b -ap/a": "region eu holds a quorum, 3 of 5 voters",
 		"eu/ eu/ us/":                    "region eu holds",
+		"us/ US/ eu/": "region US (also spelled us) holds a quorum, 2 of 3 voters, so writes fail if it is lost; " +
+			"region names are case-sensitive",
+		"us/ US/ Us/":         "region US (also spelled Us, us) holds a quorum, 3 of 3 voters",
+		"us/ US/ eu/ eu/ ap/": "",
 	} {
 		var reports []*fsmpb.NodeReport
 		for word := range strings.FieldsSeq(nodes) {
