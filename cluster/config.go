@@ -261,6 +261,8 @@ func (c *Config) Validate() []error {
 	}
 	if len(c.Region) > 63 || !utf8.ValidString(c.Region) {
 		mistake("region: must be at most 63 bytes of UTF-8")
+	} else if hasInvisibleCharacters(c.Region) {
+		mistake("region: must not have spaces at either end or unprintable characters, got %q", c.Region)
 	}
 	if c.Region != "" && len(c.Region)+len(c.Advertise) > 253 {
 		mistake("region: must be at most 253 bytes long together with --advertise")

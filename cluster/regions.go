@@ -1,6 +1,9 @@
 package cluster
 
 import (
+	"strings"
+	"unicode"
+
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -38,4 +41,11 @@ func (m *membership) addRegions(st *fsm.State, record *fsmpb.Membership) {
 	for _, member := range record.Members {
 		member.Region = regionOf(st, member.ServerId, infos[member.ServerId])
 	}
+}
+
+// hasInvisibleCharacters reports whether a region's name could look like another one. The two would
+// count as separate regions, so their nodes could hold a quorum unnoticed.
+func hasInvisibleCharacters(region string) bool {
+	isUnprintable := func(r rune) bool { return !unicode.IsPrint(r) }
+	return strings.TrimSpace(region) != region || strings.ContainsFunc(region, isUnprintable)
 }

@@ -93,3 +93,16 @@ func TestLongestNamesFitIntoGossip(t *testing.T) {
 		}
 	}
 }
+
+// A name that only looks like another would count as a separate region.
+func TestRegionHasNoInvisibleCharacters(t *testing.T) {
+	for region, valid := range map[string]bool{
+		"": true, "eu-west-1": true, "West Europe": true, "Zürich": true,
+		"us ": false, " us": false, " ": false, "us\r": false, "us\u00a0": false, "\ufeffus": false, "u\ns": false,
+	} {
+		cfg := Config{NodeID: "n", DataDir: "data", Bind: "127.0.0.1", Advertise: "host", Region: region}
+		if errs := cfg.Validate(); (len(errs) == 0) != valid {
+			t.Errorf("%q: got the errors %v", region, errs)
+		}
+	}
+}
