@@ -114,6 +114,15 @@ node.env back and use --restore.`,
 	return cmd
 }
 
+// warnOfSavedRegion names a region that a restored node has inherited. The old region may be the one
+// that was lost, and a wrong name would hide that the node's real region holds a quorum.
+func (m *machine) warnOfSavedRegion(region string) {
+	if region != "" && !m.flags.Changed("region") {
+		m.sayf("Warning: the node keeps the saved region %q. If this machine is in another one, "+
+			"repeat init with --region.", region)
+	}
+}
+
 // filesToSave returns the names of the files that a restore needs besides the backup.
 func (m *machine) filesToSave() []string {
 	names := []string{configFileName}
@@ -178,6 +187,7 @@ func (m *machine) initialize(ctx context.Context, restore string) (*access, erro
 	}
 	if m.restoring && stored.GetClusterId() == "" {
 		m.warnOfPausedFleets(backup)
+		m.warnOfSavedRegion(c.Region)
 	}
 	if m.restoring && !m.file.existing {
 		m.sayf("Warning: %s had no saved %s, so the node has the default settings, without scheduled backups or Postgres. "+

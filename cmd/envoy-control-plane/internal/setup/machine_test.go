@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -27,6 +28,8 @@ import (
 	"github.com/org/envoy-control-plane/cluster"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 	"github.com/org/envoy-control-plane/internal/pki"
 )
@@ -289,6 +292,35 @@ func TestInitKeepsExistingData(t *testing.T) {
 	noError(t, err)
 	if !strings.Contains(out, "Kept the data of cluster "+id) || !strings.Contains(out, "old is ready") {
 		t.Error(out)
+	}
+}
+
+// After the loss of a region, the new machine is likely to be in another one.
+func TestRestoreNamesTheSavedRegion(t *testing.T) {
+	t.Parallel()
+	const warning = `keeps the saved region "us"`
+	create := &fsmpb.Command{Op: &fsmpb.Command_InitCluster{InitCluster: &fsmpb.InitCluster{
+		Identity: &fsmpb.Identity{ClusterId: "old", Epoch: "e1"}, FeatureLevel: fsm.SupportedLevel,
+	}}}
+	state, _, _ := fsm.New().Apply(1, &fsmpb.Entry{Stamp: 1, Commands: []*fsmpb.Command{create}})
+	for flag, wantWarning := range map[string]bool{"--zone=a": true, "--region=eu": false, "--region=us": false} {
+		h := newTestHost(t)
+		_, err := h.init("--no-start", "--region=us")
+		noError(t, err)
+		noError(t, os.RemoveAll(h.data()))
+		c, err := parseFlags("--config", h.path(configFileName))
+		noError(t, err)
+		var content bytes.Buffer
+		noError(t, state.WriteBackup(&content, c.Keys))
+		backup := filepath.Join(t.TempDir(), "backup")
+		noError(t, os.WriteFile(backup, content.Bytes(), 0o600))
+
+		m, out := h.machine("--no-start", flag)
+		_, err = m.initialize(t.Context(), backup)
+		noError(t, err)
+		if strings.Contains(out.String(), warning) != wantWarning {
+			t.Errorf("%s: the output is\n%s", flag, out)
+		}
 	}
 }
 
