@@ -36,31 +36,38 @@ type logWriter struct {
 // Write implements io.Writer.
 func (w *logWriter) Write(p []byte) (int, error) {
 	line := string(bytes.TrimSpace(p))
-	if warning := w.warningFor(line); warning != "" {
-		w.log.Warn(warning, "line", line)
-	} else {
+	switch {
+	case notDecrypted.MatchString(line) && w.keyWarningDue():
+		w.log.Warn("gossip: cannot decrypt a received message; check that all nodes have the same key in --gossip-key-file",
+			"line", line)
+	case strings.Contains(line, onlyTCP) && w.probeWarningDue():
+		w.log.Warn("gossip: a node responds over TCP, but not over UDP; check that firewalls allow UDP on --gossip-port",
+			"line", line)
+	default:
 		w.log.Debug("gossip", "line", line)
 	}
 	return len(p), nil
 }
 
-// warningFor counts a line, and returns the warning that is due, or "".
-func (w *logWriter) warningFor(line string) string {
+// keyWarningDue reports whether to warn of a message without the right key, and notes that warning.
+func (w *logWriter) keyWarningDue() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	switch {
-	case notDecrypted.MatchString(line) && time.Since(w.keyWarned) > warnEvery:
-		w.keyWarned = time.Now()
-		return "gossip: cannot decrypt a received message; check that all nodes have the same key in --gossip-key-file"
-	case strings.Contains(line, onlyTCP):
-		if time.Since(w.windowBegan) > probeWindow {
-			w.windowBegan = time.Now()
-			w.failedProbes = 0
-		}
-		w.failedProbes++
-		if w.failedProbes == minFailedProbes {
-			return "gossip: a node responds over TCP, but not over UDP; check that firewalls allow UDP on --gossip-port"
-		}
+	if time.Since(w.keyWarned) <= warnEvery {
+		return false
 	}
-	return ""
+	w.keyWarned = time.Now()
+	return true
+}
+
+// probeWarningDue counts a failed UDP probe, and reports whether to warn of it.
+func (w *logWriter) probeWarningDue() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if time.Since(w.windowBegan) > probeWindow {
+		w.windowBegan = time.Now()
+		w.failedProbes = 0
+	}
+	w.failedProbes++
+	return w.failedProbes == minFailedProbes
 }

@@ -2,8 +2,7 @@ package gossip
 
 import (
 	"fmt"
-	"io"
-	"log"
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,7 +24,7 @@ func TestBlockedUDP(t *testing.T) {
 	startWith(t, "a/1", ports[0], Config{Log: said.logger()})
 
 	conf := memberlist.DefaultLANConfig()
-	conf.Name, conf.Logger = "b/1~1", log.New(io.Discard, "", 0)
+	conf.Name, conf.Logger = "b/1~1", slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)
 	conf.Delegate = (*delegate)(New(Config{Meta: func() *clusterpb.Meta {
 		return &clusterpb.Meta{ServerId: "b/1", Host: "localhost", RaftPort: 7000, Start: 1}
 	}}))
@@ -57,7 +56,7 @@ func TestOccasionalLostProbeIsNoWarning(t *testing.T) {
 		}{{20 * time.Second, 0}, {time.Second, 10}} {
 			got := 0
 			for range 10 * time.Minute / c.every {
-				if w.warningFor(onlyTCP) != "" {
+				if w.probeWarningDue() {
 					got++
 				}
 				time.Sleep(c.every)

@@ -72,8 +72,14 @@ func TestRevokeRefusesMiscopiedSignedToken(t *testing.T) {
 	hash := fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(value)))
 	id := hash[:len("sha256:")+16]
 	for _, args := range [][]string{
-		{hash}, {id[:len(id)-1]}, {id + " "}, {`"` + id + `"`},
-		{value[:len(value)-4]}, {value + ","}, {"ECP_TOKEN=" + value}, {"ECP_TOKEN=" + value, "--signed"},
+		{hash},
+		{id[:len(id)-1]},
+		{id + " "},
+		{`"` + id + `"`},
+		{value[:len(value)-4]},
+		{value + ","},
+		{"ECP_TOKEN=" + value},
+		{"ECP_TOKEN=" + value, "--signed"},
 	} {
 		r := run(append([]string{"token", "revoke"}, args...)...)
 		if r.code != cli.ExitFailed || !strings.Contains(r.stderr, "nothing was revoked") {

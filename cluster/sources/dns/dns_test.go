@@ -159,8 +159,11 @@ func TestWeightsOfTargets(t *testing.T) {
 		"high.test. 60 SRV 0 65535 80 one.test.", "high.test. 60 SRV 0 65535 80 two.test.",
 		"alike.test. 60 SRV 0 3 80 two.test.", "alike.test. 60 SRV 0 1 81 two.test.", "alike.test. 60 SRV 0 9 0 one.test.")
 	found := registrytest.Follow(t, Open, &fsmpb.SourceSpec{Servers: []string{server}, Services: []*fsmpb.SourceService{
-		{Name: "equal", Srv: "equal.test"}, {Name: "zero", Srv: "zero.test"}, {Name: "high", Srv: "high.test"},
-		{Name: "alike", Srv: "alike.test"}, {Name: "configured", Srv: "equal.test", Weight: 4},
+		{Name: "equal", Srv: "equal.test"},
+		{Name: "zero", Srv: "zero.test"},
+		{Name: "high", Srv: "high.test"},
+		{Name: "alike", Srv: "alike.test"},
+		{Name: "configured", Srv: "equal.test", Weight: 4},
 	}}, nil)
 	found.Until("equal", "10.0.0.1:80 weight 30, 10.0.0.2:80 weight 15, 10.0.0.3:80 weight 15, 10.0.0.4:80 weight 7 priority 1")
 	found.Until("zero", "10.0.0.1:80 weight 2, 10.0.0.2:80, 10.0.0.3:80")
