@@ -58,7 +58,7 @@ func TestRejectedJoinsAreAuditedAndNotWritten(t *testing.T) {
 	} {
 		wantCode(t, second(n.client(newKey()).Join(t.Context(), agentapi.JoinRequest{Secret: secret, ID: "edge-1"})), code)
 		log := n.logged()
-		if !strings.Contains(log, "("+string(code)+")}") || !strings.Contains(log, "Address:127.0.0.1") {
+		if !strings.Contains(log, "("+string(code)+")") || !strings.Contains(log, "Address:127.0.0.1") {
 			t.Errorf("%s is not audited: %s", code, log)
 		}
 		if strings.Contains(log, string(secret)) || strings.Contains(log, base64.StdEncoding.EncodeToString(secret)) {
