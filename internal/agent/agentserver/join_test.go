@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"encoding/pem"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -58,7 +59,8 @@ func TestRejectedJoinsAreAuditedAndNotWritten(t *testing.T) {
 	} {
 		wantCode(t, second(n.client(newKey()).Join(t.Context(), agentapi.JoinRequest{Secret: secret, ID: "edge-1"})), code)
 		log := n.logged()
-		if !strings.Contains(log, "("+string(code)+")") || !strings.Contains(log, "Address:127.0.0.1") {
+		audited := regexp.MustCompile(`(?m)^audit .*Address:127\.0\.0\.1 .*\(` + string(code) + `\)`)
+		if !audited.MatchString(log) {
 			t.Errorf("%s is not audited: %s", code, log)
 		}
 		if strings.Contains(log, string(secret)) || strings.Contains(log, base64.StdEncoding.EncodeToString(secret)) {
