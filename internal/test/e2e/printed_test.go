@@ -193,6 +193,11 @@ var exceptions = []struct {
 		before: "ecpctl expose app.localhost 127.0.0.1:10080 --fleet edge --no-tls --bind 127.0.0.1 --http-port 10090",
 		after:  "ecpctl expose app.localhost --fleet edge --delete",
 	},
+	{ // it changes an existing site
+		is:     regexp.MustCompile(`expose shop\.example\.com --.*health-check`),
+		before: "ecpctl expose shop.example.com shop --fleet edge --no-tls --bind 127.0.0.1 --http-port 10090",
+		after:  "ecpctl expose shop.example.com --fleet edge --delete",
+	},
 	{ // TestPrintedCommandsOfRecipes checks the printed site files
 		is: regexp.MustCompile(`sites (export|diff|apply) `),
 		before: "ecpctl expose file.localhost 127.0.0.1:10080 --fleet edge --no-tls --bind 127.0.0.1 --http-port 10090 && " +
