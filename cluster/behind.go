@@ -89,8 +89,9 @@ func (n *Node) checkLag(ctx context.Context, rt *runtime, before uint64) lag {
 	if rt.raft.State() == raft.Leader && rt.stores.Watch.Hanging() < n.cfg.StoreQuiet {
 		return lagNone // without a quorum, its lease would have expired
 	}
-	index, err := n.readIndexOnce(ctx)
+	confirmed, err := n.readIndexOnce(ctx)
 	if err == nil {
+		index := confirmed.GetIndex()
 		wait, cancel := context.WithTimeout(ctx, lagCheckEvery)
 		defer cancel()
 		if _, err := n.machine.wait(wait, index); err == nil || rt.raft.CommitIndex() >= index {

@@ -172,42 +172,48 @@ func askTerm(ctx context.Context, p *peers, serverID string) uint64 {
 // ReadIndex returns an index that a majority has confirmed after the call began. A state
 // at this index includes every write acknowledged before.
 func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
+	confirmed, err := n.confirmIndexes(ctx)
+	return confirmed.GetIndex(), err
+}
+
+// confirmIndexes asks the leader, and waits for at most Config.Failover while there is none.
+func (n *Node) confirmIndexes(ctx context.Context) (*clusterpb.ReadIndexReply, error) {
 	began := time.Now()
 	for {
 		if by := n.fence.fencedBy(); by != nil {
-			return 0, fencedError(by)
+			return nil, fencedError(by)
 		}
 		if n.failedAsOnlyVoter() {
-			return n.State().Index(), nil
+			return &clusterpb.ReadIndexReply{Index: n.State().Index()}, nil
 		}
-		index, err := n.readIndexOnce(ctx)
+		confirmed, err := n.readIndexOnce(ctx)
 		if err == nil {
-			return index, nil
+			return confirmed, nil
 		}
 		if n.waitedForLeader(began, n.cfg.Failover) || !pause(ctx, 10*time.Millisecond) {
 			if code := fsm.CodeOf(err); code == fsm.CodeTimeout {
-				return 0, err
+				return nil, err
 			}
-			return 0, fsm.Refusal(fsm.CodeNoLeader, "%s, so the read cannot be confirmed as up to date", n.whyNoLeader())
+			return nil, fsm.Refusal(fsm.CodeNoLeader, "%s, so the read cannot be confirmed as up to date", n.whyNoLeader())
 		}
 	}
 }
 
-func (n *Node) readIndexOnce(ctx context.Context) (uint64, error) {
+func (n *Node) readIndexOnce(ctx context.Context) (*clusterpb.ReadIndexReply, error) {
 	rt := n.rt.Load()
 	if rt == nil {
-		return 0, errNoLeader
+		return nil, errNoLeader
 	}
 	if rt.raft.State() == raft.Leader {
-		return rt.reader.read(ctx)
+		return n.confirmAsLeader(ctx, rt)
 	}
 	leader := n.leaderServer()
 	if leader == "" || leader == n.ident.ServerID() {
-		return 0, errNoLeader
+		return nil, errNoLeader
 	}
 	client, err := rt.peers.clientOf(leader)
 	if err != nil {
-		return 0, fmt.Errorf("read index: %w", err)
+		return nil, fmt.Errorf("read index: %w", err)
 	}
 	// If the leader hangs, the next attempt asks its successor.
 	ctx, cancel := context.WithTimeout(ctx, 2*confirmTimeout)
@@ -215,9 +221,17 @@ func (n *Node) readIndexOnce(ctx context.Context) (uint64, error) {
 	defer time.AfterFunc(slowRead, func() { n.awaitSuccessor(ctx, leader, cancel) }).Stop()
 	reply, err := client.ReadIndex(ctx, &clusterpb.ReadIndexRequest{})
 	if err != nil {
-		return 0, fmt.Errorf("read index: %w", err)
+		return nil, fmt.Errorf("read index: %w", err)
 	}
-	return reply.Index, errorOf(reply.Outcome)
+	return reply, errorOf(reply.Outcome)
+}
+
+func (n *Node) confirmAsLeader(ctx context.Context, rt *runtime) (*clusterpb.ReadIndexReply, error) {
+	index, err := rt.reader.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &clusterpb.ReadIndexReply{Index: index, AccessIndex: max(n.machine.accessIndex.Load(), 1)}, nil
 }
 
 // awaitSuccessor calls abandon as soon as another node leads. A read, unlike a write, can

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -8,28 +9,64 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/org/envoy-control-plane/cluster/store"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // Stale reports whether the node serves the last committed state of its own disk because
 // it has found no majority since its start. The cluster may have a newer state.
 func (n *Node) Stale() bool { return n.stale.Load() && !n.ready.Load() && !n.removed() && !n.fenced() }
 
+const (
+	// ownLogAfter takes the place of StaleAfter for the API of a node that never becomes Stale.
+	ownLogAfter = 30 * time.Second
+	// ownLogLimit is how long the API waits for the node to apply its own log, which can hang.
+	ownLogLimit = 30 * time.Second
+)
+
+// Starting reports whether the node's state may still be older than its own log, and so is unfit to
+// decide about access. That ends when the node has caught up or, without a quorum, once the returned
+// time has passed and the node has read its log. Starting does not block.
+func (n *Node) Starting() (remaining time.Duration, starting bool) {
+	if n.ready.Load() || n.triedOwnLog.Load() {
+		return 0, false
+	}
+	remaining = n.untilOwnLog()
+	return max(remaining, 0), remaining > -ownLogLimit
+}
+
+func (n *Node) untilOwnLog() time.Duration {
+	return cmp.Or(n.cfg.StaleAfter, ownLogAfter) - time.Since(n.start)
+}
+
+// endStart ends Starting on a node that does not catch up, so that operators can read and back up its
+// state. Unlike becomeStale, it also runs on a fenced node, and if StaleAfter is 0.
+func (n *Node) endStart(ctx context.Context) error {
+	if !wait.Sleep(ctx, n.untilOwnLog()) {
+		return nil
+	}
+	if rt := n.rt.Load(); rt != nil && !n.ready.Load() {
+		n.applyOwnLog(rt)
+	}
+	return nil
+}
+
+// applyOwnLog applies what the node's log knows to be committed, and reports whether it could read all that.
+func (n *Node) applyOwnLog(rt *runtime) bool {
+	defer n.triedOwnLog.Store(true)
+	err := n.machine.applyFromDisk(rt.stores)
+	if err != nil {
+		n.log.Error("cannot read the last committed state from disk", "error", err)
+	}
+	return err == nil
+}
+
 // becomeStale makes the node Stale when it has found no majority for StaleAfter.
 func (n *Node) becomeStale(ctx context.Context) error {
-	if n.cfg.StaleAfter == 0 {
+	if n.cfg.StaleAfter == 0 || !wait.Sleep(ctx, n.untilOwnLog()) {
 		return nil
-	}
-	select {
-	case <-ctx.Done():
-		return nil
-	case <-time.After(n.cfg.StaleAfter - time.Since(n.start)):
 	}
 	rt := n.rt.Load()
-	if rt == nil || n.ready.Load() || n.removed() {
-		return nil
-	}
-	if err := n.machine.applyFromDisk(rt.stores); err != nil {
-		n.log.Error("cannot read the last committed state from disk", "error", err)
+	if rt == nil || n.ready.Load() || n.removed() || !n.applyOwnLog(rt) {
 		return nil
 	}
 	st := n.State()

@@ -2213,7 +2213,8 @@ func (x *Outcome) GetDetail() string {
 type ProposeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// An encoded ecp.fsm.v1.Command.
-	Command       []byte `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"`
+	Command       []byte       `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"`
+	Access        *AccessCheck `protobuf:"bytes,2,opt,name=access,proto3" json:"access,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2255,17 +2256,82 @@ func (x *ProposeRequest) GetCommand() []byte {
 	return nil
 }
 
+func (x *ProposeRequest) GetAccess() *AccessCheck {
+	if x != nil {
+		return x.Access
+	}
+	return nil
+}
+
+// AccessCheck says in which state the sender has checked the credentials behind a command. It is not
+// stored.
+type AccessCheck struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The index of that state; 0 if there is nothing to check.
+	Index uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	// The term of a leader that has already turned this command back once.
+	Term          uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessCheck) Reset() {
+	*x = AccessCheck{}
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessCheck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessCheck) ProtoMessage() {}
+
+func (x *AccessCheck) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessCheck.ProtoReflect.Descriptor instead.
+func (*AccessCheck) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *AccessCheck) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *AccessCheck) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
 type ProposeReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Result        *fsmpb.Result          `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
-	Outcome       *Outcome               `protobuf:"bytes,2,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Result  *fsmpb.Result          `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
+	Outcome *Outcome               `protobuf:"bytes,2,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	// Set if nothing was written, because the sender must first check the credentials at this index.
+	Recheck       *AccessCheck `protobuf:"bytes,3,opt,name=recheck,proto3" json:"recheck,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProposeReply) Reset() {
 	*x = ProposeReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2277,7 +2343,7 @@ func (x *ProposeReply) String() string {
 func (*ProposeReply) ProtoMessage() {}
 
 func (x *ProposeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2290,7 +2356,7 @@ func (x *ProposeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeReply.ProtoReflect.Descriptor instead.
 func (*ProposeReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ProposeReply) GetResult() *fsmpb.Result {
@@ -2307,17 +2373,26 @@ func (x *ProposeReply) GetOutcome() *Outcome {
 	return nil
 }
 
+func (x *ProposeReply) GetRecheck() *AccessCheck {
+	if x != nil {
+		return x.Recheck
+	}
+	return nil
+}
+
 type ProposeManyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Encoded commands.
-	Commands      [][]byte `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"`
+	Commands [][]byte `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"`
+	// In the order of the commands; empty from older nodes.
+	Access        []*AccessCheck `protobuf:"bytes,2,rep,name=access,proto3" json:"access,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProposeManyRequest) Reset() {
 	*x = ProposeManyRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2329,7 +2404,7 @@ func (x *ProposeManyRequest) String() string {
 func (*ProposeManyRequest) ProtoMessage() {}
 
 func (x *ProposeManyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2342,12 +2417,19 @@ func (x *ProposeManyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeManyRequest.ProtoReflect.Descriptor instead.
 func (*ProposeManyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ProposeManyRequest) GetCommands() [][]byte {
 	if x != nil {
 		return x.Commands
+	}
+	return nil
+}
+
+func (x *ProposeManyRequest) GetAccess() []*AccessCheck {
+	if x != nil {
+		return x.Access
 	}
 	return nil
 }
@@ -2362,7 +2444,7 @@ type ProposeManyReply struct {
 
 func (x *ProposeManyReply) Reset() {
 	*x = ProposeManyReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2374,7 +2456,7 @@ func (x *ProposeManyReply) String() string {
 func (*ProposeManyReply) ProtoMessage() {}
 
 func (x *ProposeManyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2387,7 +2469,7 @@ func (x *ProposeManyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeManyReply.ProtoReflect.Descriptor instead.
 func (*ProposeManyReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ProposeManyReply) GetReplies() []*ProposeReply {
@@ -2405,7 +2487,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2417,7 +2499,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2430,20 +2512,22 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 type ReadIndexReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	Outcome       *Outcome               `protobuf:"bytes,2,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Index   uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	Outcome *Outcome               `protobuf:"bytes,2,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	// An index at or after the last change of access; 0 from older leaders.
+	AccessIndex   uint64 `protobuf:"varint,3,opt,name=access_index,json=accessIndex,proto3" json:"access_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadIndexReply) Reset() {
 	*x = ReadIndexReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2455,7 +2539,7 @@ func (x *ReadIndexReply) String() string {
 func (*ReadIndexReply) ProtoMessage() {}
 
 func (x *ReadIndexReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2468,7 +2552,7 @@ func (x *ReadIndexReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexReply.ProtoReflect.Descriptor instead.
 func (*ReadIndexReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReadIndexReply) GetIndex() uint64 {
@@ -2485,6 +2569,13 @@ func (x *ReadIndexReply) GetOutcome() *Outcome {
 	return nil
 }
 
+func (x *ReadIndexReply) GetAccessIndex() uint64 {
+	if x != nil {
+		return x.AccessIndex
+	}
+	return 0
+}
+
 type ConfirmRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2493,7 +2584,7 @@ type ConfirmRequest struct {
 
 func (x *ConfirmRequest) Reset() {
 	*x = ConfirmRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2505,7 +2596,7 @@ func (x *ConfirmRequest) String() string {
 func (*ConfirmRequest) ProtoMessage() {}
 
 func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2518,7 +2609,7 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 type ConfirmReply struct {
@@ -2531,7 +2622,7 @@ type ConfirmReply struct {
 
 func (x *ConfirmReply) Reset() {
 	*x = ConfirmReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2543,7 +2634,7 @@ func (x *ConfirmReply) String() string {
 func (*ConfirmReply) ProtoMessage() {}
 
 func (x *ConfirmReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2556,7 +2647,7 @@ func (x *ConfirmReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmReply.ProtoReflect.Descriptor instead.
 func (*ConfirmReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ConfirmReply) GetServerId() string {
@@ -2588,7 +2679,7 @@ type QueryRequest struct {
 
 func (x *QueryRequest) Reset() {
 	*x = QueryRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[34]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2600,7 +2691,7 @@ func (x *QueryRequest) String() string {
 func (*QueryRequest) ProtoMessage() {}
 
 func (x *QueryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[34]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2613,7 +2704,7 @@ func (x *QueryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryRequest.ProtoReflect.Descriptor instead.
 func (*QueryRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *QueryRequest) GetQuery() *fsmpb.Query {
@@ -2657,7 +2748,7 @@ type QueryReply struct {
 
 func (x *QueryReply) Reset() {
 	*x = QueryReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +2760,7 @@ func (x *QueryReply) String() string {
 func (*QueryReply) ProtoMessage() {}
 
 func (x *QueryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +2773,7 @@ func (x *QueryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryReply.ProtoReflect.Descriptor instead.
 func (*QueryReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *QueryReply) GetAnswer() *fsmpb.Answer {
@@ -2726,7 +2817,7 @@ type RecoveryRecords_Performed struct {
 
 func (x *RecoveryRecords_Performed) Reset() {
 	*x = RecoveryRecords_Performed{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[36]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2738,7 +2829,7 @@ func (x *RecoveryRecords_Performed) String() string {
 func (*RecoveryRecords_Performed) ProtoMessage() {}
 
 func (x *RecoveryRecords_Performed) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[36]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2982,20 +3073,27 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\x02by\x18\x01 \x01(\tR\x02by\"5\n" +
 	"\aOutcome\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
-	"\x06detail\x18\x02 \x01(\tR\x06detail\"*\n" +
+	"\x06detail\x18\x02 \x01(\tR\x06detail\"_\n" +
 	"\x0eProposeRequest\x12\x18\n" +
-	"\acommand\x18\x01 \x01(\fR\acommand\"m\n" +
+	"\acommand\x18\x01 \x01(\fR\acommand\x123\n" +
+	"\x06access\x18\x02 \x01(\v2\x1b.ecp.cluster.v1.AccessCheckR\x06access\"7\n" +
+	"\vAccessCheck\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"\xa4\x01\n" +
 	"\fProposeReply\x12*\n" +
 	"\x06result\x18\x01 \x01(\v2\x12.ecp.fsm.v1.ResultR\x06result\x121\n" +
-	"\aoutcome\x18\x02 \x01(\v2\x17.ecp.cluster.v1.OutcomeR\aoutcome\"0\n" +
+	"\aoutcome\x18\x02 \x01(\v2\x17.ecp.cluster.v1.OutcomeR\aoutcome\x125\n" +
+	"\arecheck\x18\x03 \x01(\v2\x1b.ecp.cluster.v1.AccessCheckR\arecheck\"e\n" +
 	"\x12ProposeManyRequest\x12\x1a\n" +
-	"\bcommands\x18\x01 \x03(\fR\bcommands\"J\n" +
+	"\bcommands\x18\x01 \x03(\fR\bcommands\x123\n" +
+	"\x06access\x18\x02 \x03(\v2\x1b.ecp.cluster.v1.AccessCheckR\x06access\"J\n" +
 	"\x10ProposeManyReply\x126\n" +
 	"\areplies\x18\x01 \x03(\v2\x1c.ecp.cluster.v1.ProposeReplyR\areplies\"\x12\n" +
-	"\x10ReadIndexRequest\"Y\n" +
+	"\x10ReadIndexRequest\"|\n" +
 	"\x0eReadIndexReply\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x121\n" +
-	"\aoutcome\x18\x02 \x01(\v2\x17.ecp.cluster.v1.OutcomeR\aoutcome\"\x10\n" +
+	"\aoutcome\x18\x02 \x01(\v2\x17.ecp.cluster.v1.OutcomeR\aoutcome\x12!\n" +
+	"\faccess_index\x18\x03 \x01(\x04R\vaccessIndex\"\x10\n" +
 	"\x0eConfirmRequest\"?\n" +
 	"\fConfirmReply\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x12\n" +
@@ -3041,7 +3139,7 @@ func file_cluster_clusterpb_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_clusterpb_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_cluster_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_cluster_clusterpb_cluster_proto_goTypes = []any{
 	(Hello_Kind)(0),                   // 0: ecp.cluster.v1.Hello.Kind
 	(*Hello)(nil),                     // 1: ecp.cluster.v1.Hello
@@ -3071,23 +3169,24 @@ var file_cluster_clusterpb_cluster_proto_goTypes = []any{
 	(*FinalizeRequest)(nil),           // 25: ecp.cluster.v1.FinalizeRequest
 	(*Outcome)(nil),                   // 26: ecp.cluster.v1.Outcome
 	(*ProposeRequest)(nil),            // 27: ecp.cluster.v1.ProposeRequest
-	(*ProposeReply)(nil),              // 28: ecp.cluster.v1.ProposeReply
-	(*ProposeManyRequest)(nil),        // 29: ecp.cluster.v1.ProposeManyRequest
-	(*ProposeManyReply)(nil),          // 30: ecp.cluster.v1.ProposeManyReply
-	(*ReadIndexRequest)(nil),          // 31: ecp.cluster.v1.ReadIndexRequest
-	(*ReadIndexReply)(nil),            // 32: ecp.cluster.v1.ReadIndexReply
-	(*ConfirmRequest)(nil),            // 33: ecp.cluster.v1.ConfirmRequest
-	(*ConfirmReply)(nil),              // 34: ecp.cluster.v1.ConfirmReply
-	(*QueryRequest)(nil),              // 35: ecp.cluster.v1.QueryRequest
-	(*QueryReply)(nil),                // 36: ecp.cluster.v1.QueryReply
-	(*RecoveryRecords_Performed)(nil), // 37: ecp.cluster.v1.RecoveryRecords.Performed
-	(*fsmpb.BackupReport)(nil),        // 38: ecp.fsm.v1.BackupReport
-	(*fsmpb.ArchiveReport)(nil),       // 39: ecp.fsm.v1.ArchiveReport
-	(*fsmpb.Result)(nil),              // 40: ecp.fsm.v1.Result
-	(*fsmpb.Query)(nil),               // 41: ecp.fsm.v1.Query
-	(*trafficpb.Query)(nil),           // 42: ecp.traffic.v1.Query
-	(*fsmpb.Answer)(nil),              // 43: ecp.fsm.v1.Answer
-	(*trafficpb.Answer)(nil),          // 44: ecp.traffic.v1.Answer
+	(*AccessCheck)(nil),               // 28: ecp.cluster.v1.AccessCheck
+	(*ProposeReply)(nil),              // 29: ecp.cluster.v1.ProposeReply
+	(*ProposeManyRequest)(nil),        // 30: ecp.cluster.v1.ProposeManyRequest
+	(*ProposeManyReply)(nil),          // 31: ecp.cluster.v1.ProposeManyReply
+	(*ReadIndexRequest)(nil),          // 32: ecp.cluster.v1.ReadIndexRequest
+	(*ReadIndexReply)(nil),            // 33: ecp.cluster.v1.ReadIndexReply
+	(*ConfirmRequest)(nil),            // 34: ecp.cluster.v1.ConfirmRequest
+	(*ConfirmReply)(nil),              // 35: ecp.cluster.v1.ConfirmReply
+	(*QueryRequest)(nil),              // 36: ecp.cluster.v1.QueryRequest
+	(*QueryReply)(nil),                // 37: ecp.cluster.v1.QueryReply
+	(*RecoveryRecords_Performed)(nil), // 38: ecp.cluster.v1.RecoveryRecords.Performed
+	(*fsmpb.BackupReport)(nil),        // 39: ecp.fsm.v1.BackupReport
+	(*fsmpb.ArchiveReport)(nil),       // 40: ecp.fsm.v1.ArchiveReport
+	(*fsmpb.Result)(nil),              // 41: ecp.fsm.v1.Result
+	(*fsmpb.Query)(nil),               // 42: ecp.fsm.v1.Query
+	(*trafficpb.Query)(nil),           // 43: ecp.traffic.v1.Query
+	(*fsmpb.Answer)(nil),              // 44: ecp.fsm.v1.Answer
+	(*trafficpb.Answer)(nil),          // 45: ecp.traffic.v1.Answer
 }
 var file_cluster_clusterpb_cluster_proto_depIdxs = []int32{
 	0,  // 0: ecp.cluster.v1.Hello.kind:type_name -> ecp.cluster.v1.Hello.Kind
@@ -3095,11 +3194,11 @@ var file_cluster_clusterpb_cluster_proto_depIdxs = []int32{
 	6,  // 2: ecp.cluster.v1.Promise.members:type_name -> ecp.cluster.v1.Seed
 	12, // 3: ecp.cluster.v1.ProbeRequest.recovery_notices:type_name -> ecp.cluster.v1.RecoveryNotice
 	11, // 4: ecp.cluster.v1.ProbeRequest.handovers:type_name -> ecp.cluster.v1.HandoverHistory
-	37, // 5: ecp.cluster.v1.RecoveryRecords.performed:type_name -> ecp.cluster.v1.RecoveryRecords.Performed
+	38, // 5: ecp.cluster.v1.RecoveryRecords.performed:type_name -> ecp.cluster.v1.RecoveryRecords.Performed
 	12, // 6: ecp.cluster.v1.RecoveryRecords.fences:type_name -> ecp.cluster.v1.RecoveryNotice
 	5,  // 7: ecp.cluster.v1.NodeInfo.promise:type_name -> ecp.cluster.v1.Promise
-	38, // 8: ecp.cluster.v1.NodeInfo.backup:type_name -> ecp.fsm.v1.BackupReport
-	39, // 9: ecp.cluster.v1.NodeInfo.archive:type_name -> ecp.fsm.v1.ArchiveReport
+	39, // 8: ecp.cluster.v1.NodeInfo.backup:type_name -> ecp.fsm.v1.BackupReport
+	40, // 9: ecp.cluster.v1.NodeInfo.archive:type_name -> ecp.fsm.v1.ArchiveReport
 	12, // 10: ecp.cluster.v1.NodeInfo.recovery_notices:type_name -> ecp.cluster.v1.RecoveryNotice
 	13, // 11: ecp.cluster.v1.NodeInfo.quorum_span:type_name -> ecp.cluster.v1.QuorumSpan
 	16, // 12: ecp.cluster.v1.NodeInfo.condition:type_name -> ecp.cluster.v1.Condition
@@ -3107,53 +3206,56 @@ var file_cluster_clusterpb_cluster_proto_depIdxs = []int32{
 	17, // 14: ecp.cluster.v1.Condition.proxy_findings:type_name -> ecp.cluster.v1.Finding
 	5,  // 15: ecp.cluster.v1.PromiseRequest.promise:type_name -> ecp.cluster.v1.Promise
 	15, // 16: ecp.cluster.v1.PromiseReply.info:type_name -> ecp.cluster.v1.NodeInfo
-	40, // 17: ecp.cluster.v1.ProposeReply.result:type_name -> ecp.fsm.v1.Result
-	26, // 18: ecp.cluster.v1.ProposeReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	28, // 19: ecp.cluster.v1.ProposeManyReply.replies:type_name -> ecp.cluster.v1.ProposeReply
-	26, // 20: ecp.cluster.v1.ReadIndexReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	41, // 21: ecp.cluster.v1.QueryRequest.query:type_name -> ecp.fsm.v1.Query
-	42, // 22: ecp.cluster.v1.QueryRequest.traffic:type_name -> ecp.traffic.v1.Query
-	35, // 23: ecp.cluster.v1.QueryRequest.relay:type_name -> ecp.cluster.v1.QueryRequest
-	43, // 24: ecp.cluster.v1.QueryReply.answer:type_name -> ecp.fsm.v1.Answer
-	26, // 25: ecp.cluster.v1.QueryReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	44, // 26: ecp.cluster.v1.QueryReply.traffic:type_name -> ecp.traffic.v1.Answer
-	36, // 27: ecp.cluster.v1.QueryReply.relayed:type_name -> ecp.cluster.v1.QueryReply
-	12, // 28: ecp.cluster.v1.RecoveryRecords.Performed.notice:type_name -> ecp.cluster.v1.RecoveryNotice
-	10, // 29: ecp.cluster.v1.Peer.Probe:input_type -> ecp.cluster.v1.ProbeRequest
-	18, // 30: ecp.cluster.v1.Peer.Promise:input_type -> ecp.cluster.v1.PromiseRequest
-	20, // 31: ecp.cluster.v1.Peer.Join:input_type -> ecp.cluster.v1.JoinRequest
-	21, // 32: ecp.cluster.v1.Peer.Remove:input_type -> ecp.cluster.v1.RemoveRequest
-	22, // 33: ecp.cluster.v1.Peer.Transfer:input_type -> ecp.cluster.v1.TransferRequest
-	27, // 34: ecp.cluster.v1.Peer.Propose:input_type -> ecp.cluster.v1.ProposeRequest
-	29, // 35: ecp.cluster.v1.Peer.ProposeMany:input_type -> ecp.cluster.v1.ProposeManyRequest
-	31, // 36: ecp.cluster.v1.Peer.ReadIndex:input_type -> ecp.cluster.v1.ReadIndexRequest
-	33, // 37: ecp.cluster.v1.Peer.Confirm:input_type -> ecp.cluster.v1.ConfirmRequest
-	35, // 38: ecp.cluster.v1.Peer.Query:input_type -> ecp.cluster.v1.QueryRequest
-	25, // 39: ecp.cluster.v1.Peer.Finalize:input_type -> ecp.cluster.v1.FinalizeRequest
-	23, // 40: ecp.cluster.v1.Peer.Drain:input_type -> ecp.cluster.v1.DrainRequest
-	24, // 41: ecp.cluster.v1.Peer.Vote:input_type -> ecp.cluster.v1.VoteRequest
-	7,  // 42: ecp.cluster.v1.Peer.Stage:input_type -> ecp.cluster.v1.StageRequest
-	8,  // 43: ecp.cluster.v1.Peer.Fetch:input_type -> ecp.cluster.v1.FetchRequest
-	15, // 44: ecp.cluster.v1.Peer.Probe:output_type -> ecp.cluster.v1.NodeInfo
-	19, // 45: ecp.cluster.v1.Peer.Promise:output_type -> ecp.cluster.v1.PromiseReply
-	26, // 46: ecp.cluster.v1.Peer.Join:output_type -> ecp.cluster.v1.Outcome
-	26, // 47: ecp.cluster.v1.Peer.Remove:output_type -> ecp.cluster.v1.Outcome
-	26, // 48: ecp.cluster.v1.Peer.Transfer:output_type -> ecp.cluster.v1.Outcome
-	28, // 49: ecp.cluster.v1.Peer.Propose:output_type -> ecp.cluster.v1.ProposeReply
-	30, // 50: ecp.cluster.v1.Peer.ProposeMany:output_type -> ecp.cluster.v1.ProposeManyReply
-	32, // 51: ecp.cluster.v1.Peer.ReadIndex:output_type -> ecp.cluster.v1.ReadIndexReply
-	34, // 52: ecp.cluster.v1.Peer.Confirm:output_type -> ecp.cluster.v1.ConfirmReply
-	36, // 53: ecp.cluster.v1.Peer.Query:output_type -> ecp.cluster.v1.QueryReply
-	28, // 54: ecp.cluster.v1.Peer.Finalize:output_type -> ecp.cluster.v1.ProposeReply
-	26, // 55: ecp.cluster.v1.Peer.Drain:output_type -> ecp.cluster.v1.Outcome
-	26, // 56: ecp.cluster.v1.Peer.Vote:output_type -> ecp.cluster.v1.Outcome
-	26, // 57: ecp.cluster.v1.Peer.Stage:output_type -> ecp.cluster.v1.Outcome
-	9,  // 58: ecp.cluster.v1.Peer.Fetch:output_type -> ecp.cluster.v1.Chunk
-	44, // [44:59] is the sub-list for method output_type
-	29, // [29:44] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	28, // 17: ecp.cluster.v1.ProposeRequest.access:type_name -> ecp.cluster.v1.AccessCheck
+	41, // 18: ecp.cluster.v1.ProposeReply.result:type_name -> ecp.fsm.v1.Result
+	26, // 19: ecp.cluster.v1.ProposeReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	28, // 20: ecp.cluster.v1.ProposeReply.recheck:type_name -> ecp.cluster.v1.AccessCheck
+	28, // 21: ecp.cluster.v1.ProposeManyRequest.access:type_name -> ecp.cluster.v1.AccessCheck
+	29, // 22: ecp.cluster.v1.ProposeManyReply.replies:type_name -> ecp.cluster.v1.ProposeReply
+	26, // 23: ecp.cluster.v1.ReadIndexReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	42, // 24: ecp.cluster.v1.QueryRequest.query:type_name -> ecp.fsm.v1.Query
+	43, // 25: ecp.cluster.v1.QueryRequest.traffic:type_name -> ecp.traffic.v1.Query
+	36, // 26: ecp.cluster.v1.QueryRequest.relay:type_name -> ecp.cluster.v1.QueryRequest
+	44, // 27: ecp.cluster.v1.QueryReply.answer:type_name -> ecp.fsm.v1.Answer
+	26, // 28: ecp.cluster.v1.QueryReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	45, // 29: ecp.cluster.v1.QueryReply.traffic:type_name -> ecp.traffic.v1.Answer
+	37, // 30: ecp.cluster.v1.QueryReply.relayed:type_name -> ecp.cluster.v1.QueryReply
+	12, // 31: ecp.cluster.v1.RecoveryRecords.Performed.notice:type_name -> ecp.cluster.v1.RecoveryNotice
+	10, // 32: ecp.cluster.v1.Peer.Probe:input_type -> ecp.cluster.v1.ProbeRequest
+	18, // 33: ecp.cluster.v1.Peer.Promise:input_type -> ecp.cluster.v1.PromiseRequest
+	20, // 34: ecp.cluster.v1.Peer.Join:input_type -> ecp.cluster.v1.JoinRequest
+	21, // 35: ecp.cluster.v1.Peer.Remove:input_type -> ecp.cluster.v1.RemoveRequest
+	22, // 36: ecp.cluster.v1.Peer.Transfer:input_type -> ecp.cluster.v1.TransferRequest
+	27, // 37: ecp.cluster.v1.Peer.Propose:input_type -> ecp.cluster.v1.ProposeRequest
+	30, // 38: ecp.cluster.v1.Peer.ProposeMany:input_type -> ecp.cluster.v1.ProposeManyRequest
+	32, // 39: ecp.cluster.v1.Peer.ReadIndex:input_type -> ecp.cluster.v1.ReadIndexRequest
+	34, // 40: ecp.cluster.v1.Peer.Confirm:input_type -> ecp.cluster.v1.ConfirmRequest
+	36, // 41: ecp.cluster.v1.Peer.Query:input_type -> ecp.cluster.v1.QueryRequest
+	25, // 42: ecp.cluster.v1.Peer.Finalize:input_type -> ecp.cluster.v1.FinalizeRequest
+	23, // 43: ecp.cluster.v1.Peer.Drain:input_type -> ecp.cluster.v1.DrainRequest
+	24, // 44: ecp.cluster.v1.Peer.Vote:input_type -> ecp.cluster.v1.VoteRequest
+	7,  // 45: ecp.cluster.v1.Peer.Stage:input_type -> ecp.cluster.v1.StageRequest
+	8,  // 46: ecp.cluster.v1.Peer.Fetch:input_type -> ecp.cluster.v1.FetchRequest
+	15, // 47: ecp.cluster.v1.Peer.Probe:output_type -> ecp.cluster.v1.NodeInfo
+	19, // 48: ecp.cluster.v1.Peer.Promise:output_type -> ecp.cluster.v1.PromiseReply
+	26, // 49: ecp.cluster.v1.Peer.Join:output_type -> ecp.cluster.v1.Outcome
+	26, // 50: ecp.cluster.v1.Peer.Remove:output_type -> ecp.cluster.v1.Outcome
+	26, // 51: ecp.cluster.v1.Peer.Transfer:output_type -> ecp.cluster.v1.Outcome
+	29, // 52: ecp.cluster.v1.Peer.Propose:output_type -> ecp.cluster.v1.ProposeReply
+	31, // 53: ecp.cluster.v1.Peer.ProposeMany:output_type -> ecp.cluster.v1.ProposeManyReply
+	33, // 54: ecp.cluster.v1.Peer.ReadIndex:output_type -> ecp.cluster.v1.ReadIndexReply
+	35, // 55: ecp.cluster.v1.Peer.Confirm:output_type -> ecp.cluster.v1.ConfirmReply
+	37, // 56: ecp.cluster.v1.Peer.Query:output_type -> ecp.cluster.v1.QueryReply
+	29, // 57: ecp.cluster.v1.Peer.Finalize:output_type -> ecp.cluster.v1.ProposeReply
+	26, // 58: ecp.cluster.v1.Peer.Drain:output_type -> ecp.cluster.v1.Outcome
+	26, // 59: ecp.cluster.v1.Peer.Vote:output_type -> ecp.cluster.v1.Outcome
+	26, // 60: ecp.cluster.v1.Peer.Stage:output_type -> ecp.cluster.v1.Outcome
+	9,  // 61: ecp.cluster.v1.Peer.Fetch:output_type -> ecp.cluster.v1.Chunk
+	47, // [47:62] is the sub-list for method output_type
+	32, // [32:47] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_cluster_clusterpb_cluster_proto_init() }
@@ -3169,7 +3271,7 @@ func file_cluster_clusterpb_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_clusterpb_cluster_proto_rawDesc), len(file_cluster_clusterpb_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   37,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
