@@ -72,6 +72,21 @@ func TestProblemsOfNodesAreInTheCluster(t *testing.T) {
 	}
 }
 
+func TestResultsOfTheStateCheck(t *testing.T) {
+	t.Parallel()
+	x := newInstallation(t)
+	agreedAt := time.Now().Add(-time.Minute)
+	x.nodes["n1"] = diagnosis.Node{StateAgreedAt: agreedAt}
+	x.nodes["n2"] = diagnosis.Node{Findings: []diagnosis.Finding{
+		{Code: diagnosis.StateDiffers, Severity: diagnosis.Warning, Cause: "their builds differ"},
+	}}
+	x.get(problemsPath).lists("warning StateDiffers n2")
+	nodes := decoded[wire.Cluster](x.get("/api/v1/cluster"), 200).Nodes
+	if !nodes[0].StateAgreedAt.Equal(agreedAt) || !nodes[1].StateAgreedAt.IsZero() {
+		t.Errorf("%+v", nodes)
+	}
+}
+
 func TestSiteShowsFailingCertificateOfAlias(t *testing.T) {
 	t.Parallel()
 	x := newInstallation(t)

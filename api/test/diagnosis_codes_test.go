@@ -29,6 +29,7 @@ var problemCases = map[diagnosis.Code]problemCase{
 	diagnosis.DiskSpaceLow:        nodeFinding("warning", diagnosis.DiskSpaceLow),
 	diagnosis.FormerMemberRunning: nodeFinding("warning", diagnosis.FormerMemberRunning),
 	diagnosis.SecretsUnreadable:   nodeFinding("critical", diagnosis.SecretsUnreadable),
+	diagnosis.StateDiffers:        nodeFinding("critical", diagnosis.StateDiffers),
 	diagnosis.StorageFull:         nodeFinding("critical", diagnosis.StorageFull),
 	diagnosis.UnsafeSetting:       nodeFinding("note", diagnosis.UnsafeSetting),
 	diagnosis.WritesStalled:       nodeFinding("critical", diagnosis.WritesStalled),

@@ -93,6 +93,9 @@ type Node struct {
 	// Problem describes further conditions that need attention even if the node is healthy, such as a
 	// full disk.
 	Problem string `json:"problem,omitempty"`
+	// StateAgreedAt is when its state last matched that of a majority of the nodes. It is zero if the
+	// responding node has not seen that yet, and for a single node.
+	StateAgreedAt time.Time `json:"state_agreed_at,omitzero"`
 }
 
 // LeaderTransfer asks for another leader; with Node empty the cluster picks.

@@ -38,6 +38,7 @@ func (s *Service) getCluster(c *rest.Call, st *fsm.State) (any, error) {
 	for i, n := range r.GetNodes() {
 		out.Nodes[i] = nodeJSON(n)
 		out.Nodes[i].Problem = rest.Redact(c.Principal, diagnose.NodeProblem(n, details[n.GetId()]))
+		out.Nodes[i].StateAgreedAt = details[n.GetId()].StateAgreedAt.UTC()
 	}
 	out.Archive = wire.ArchiveStatus{LastSeq: st.Seq(), ArchivedSeq: st.ArchivedSeq(), OutboxBytes: st.OutboxBytes()}
 	out.Archive.State, out.Archive.Reason = s.deps.History.ArchiveState(r.GetArchive())

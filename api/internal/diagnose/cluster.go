@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -129,7 +130,8 @@ func (k *checkup) checkNode(n *fsmpb.NodeReport, details diagnosis.Node, withLea
 			k.refusals[diagnosis.Fleet(f.Proxy.Tenant, f.Proxy.Fleet)] = f
 			continue
 		}
-		k.Add(f.Code, subject, rest.Redact(k.who, f.Cause), showCluster)
+		p := k.Add(f.Code, subject, rest.Redact(k.who, f.Cause), showCluster)
+		p.Severity = cmp.Or(f.Severity, p.Severity)
 		explained = explained || f.Code == diagnosis.StorageFull
 	}
 	if details.Older {
