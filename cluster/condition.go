@@ -127,13 +127,16 @@ func (n *Node) Diagnose(ctx context.Context) (*fsmpb.ClusterReport, map[string]d
 		infos[nodeOf(id)] = info
 	}
 	leader := infos[report.Leader].GetCondition()
+	states := n.compareStates(byServer)
 	nodes := map[string]diagnosis.Node{}
 	for _, r := range report.Nodes {
 		info := infos[r.Id]
 		withinGrace := leader != nil && !slices.Contains(leader.DownNodes, r.Id)
 		node := diagnosis.Node{
-			Restarting: withinGrace && !isAvailable(info) && !info.GetOutOfRaft(),
-			Older:      info != nil && info.Condition == nil,
+			Restarting:    withinGrace && !isAvailable(info) && !info.GetOutOfRaft(),
+			Older:         info != nil && info.Condition == nil,
+			StateAgreedAt: states[r.Id].AgreedAt,
+			Findings:      n.stateFindings(states[r.Id]),
 		}
 		if condition := info.GetCondition(); condition != nil {
 			node.BackupSettings = condition.BackupSettings

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -16,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/org/envoy-control-plane/cluster/gossip"
+	"github.com/org/envoy-control-plane/cluster/internal/statecheck"
 	"github.com/org/envoy-control-plane/cluster/store"
 	"github.com/org/envoy-control-plane/cluster/transport"
 	"github.com/org/envoy-control-plane/fsm"
@@ -203,11 +205,16 @@ type Deps struct {
 	supports uint32
 	// partBytes is how much of a large command travels at a time; 0: the default.
 	partBytes int
+	// checkPeriod is the period of the comparison of the nodes' states; 0: the default.
+	checkPeriod statecheck.Period
 }
 
 func (d *Deps) setDefaults() {
 	if d.partBytes == 0 {
 		d.partBytes = partBytes
+	}
+	if d.checkPeriod == 0 {
+		d.checkPeriod = statecheck.ParsePeriod(os.Getenv(statecheck.PeriodVariable))
 	}
 	if d.now == nil {
 		d.now = time.Now

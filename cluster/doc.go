@@ -53,6 +53,7 @@
 //   - A disk fails: the node stops writing, leaves Raft and serves its state from memory.
 //   - Data is corrupt: the node stops with an error that says what to do. It never repairs or
 //     truncates its log, because it has acknowledged those entries.
+//   - A node's state differs from the others': Diagnose reports it; see stateCheck.
 //   - The disks of a majority are permanently lost: see Recovery. Nodes that were down during
 //     a recovery refuse writes and proxies when they learn of it: see fence.
 //

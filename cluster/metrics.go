@@ -54,7 +54,7 @@ type collector struct{ n *Node }
 type descs struct {
 	leader, voter, state, term, commit, applied, lastContact, writes, writeSeconds, full, nodes, gossip, peers, ready, readOnly, level, skew *prometheus.Desc
 
-	timeAhead *prometheus.Desc
+	timeAhead, stateAgreed *prometheus.Desc
 }
 
 func newDescs() descs {
@@ -80,6 +80,7 @@ func newDescs() descs {
 		level:        d("ecp_feature_level", "Feature level of the cluster: the version of the replicated data format, which every node must support. After an upgrade, ecpctl cluster finalize raises it."),
 		skew:         d("ecp_cluster_clock_skew_seconds", "The leader's clock minus the median clock of the other nodes; 0 on followers."),
 		timeAhead:    d("ecp_cluster_time_ahead_seconds", "How far the timestamp of the last change is ahead of the leader's clock; 0 on followers."),
+		stateAgreed:  d("ecp_cluster_state_agreed_timestamp_seconds", "When this node's state last matched that of a majority of the nodes; 0 if it has not since the node started, and on a single node."),
 	}
 }
 
@@ -88,7 +89,7 @@ func (c collector) Describe(ch chan<- *prometheus.Desc) {
 	d := &c.n.descs
 	for _, x := range []*prometheus.Desc{
 		d.leader, d.voter, d.state, d.term, d.commit, d.applied, d.lastContact, d.writes, d.writeSeconds, d.full, d.nodes, d.gossip, d.ready, d.readOnly,
-		d.level, d.skew, d.timeAhead, d.peers,
+		d.level, d.skew, d.timeAhead, d.peers, d.stateAgreed,
 	} {
 		ch <- x
 	}
@@ -117,6 +118,11 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(d.ready, one(c.n.Ready()))
 	gauge(d.level, float64(c.n.State().FeatureLevel()))
 	gauge(d.readOnly, one(c.n.State().ReadOnly() != nil))
+	var agreed int64
+	if at := c.n.stateCheck.tracker.AgreedAt(c.n.ident.ServerID()); !at.IsZero() {
+		agreed = at.Unix()
+	}
+	gauge(d.stateAgreed, float64(agreed))
 	rt := c.n.rt.Load()
 	if rt == nil {
 		return

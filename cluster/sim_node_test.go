@@ -60,9 +60,10 @@ func (h *simHost) start() error {
 	x.reverts = h.sim.reverts.count()
 	n, err := New(h.config(), Deps{
 		Log: slog.New(&simLog{trace: h.sim.trace, host: h.id}), Observers: []Observer{x},
-		partBytes: []int{0, 60}[h.sim.seed%2], // with odd seeds most writes come in parts
-		now:       h.clock.now,
-		reserve:   256 << 10,
+		partBytes:   []int{0, 60}[h.sim.seed%2], // with odd seeds most writes come in parts
+		now:         h.clock.now,
+		reserve:     256 << 10,
+		checkPeriod: shortCheckPeriod,
 		env: environment{
 			files: x.checkedFiles(h.disk.Load()),
 			listen: func(context.Context, string, string) (net.Listener, error) {

@@ -123,10 +123,12 @@ func (s *simulation) run() {
 		}()
 	}
 	go s.watchStalls(ctx)
+	go s.watchStates(ctx)
 	s.faults()
 	s.settle(cancel, clients)
 	if s.final != nil {
 		s.awaitArchive()
+		s.awaitAgreement()
 	}
 	if s.final != nil && s.plan.settled != nil {
 		if err := s.plan.settled(s); err != nil {

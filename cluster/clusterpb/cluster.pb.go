@@ -1612,8 +1612,10 @@ type Condition struct {
 	ProxyFindings []*Finding `protobuf:"bytes,3,rep,name=proxy_findings,json=proxyFindings,proto3" json:"proxy_findings,omitempty"`
 	// See Config.BackupSettings. Absent in older versions.
 	BackupSettings *string `protobuf:"bytes,40,opt,name=backup_settings,json=backupSettings,proto3,oneof" json:"backup_settings,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Absent in older versions.
+	StateCheck    *StateCheck `protobuf:"bytes,41,opt,name=state_check,json=stateCheck,proto3" json:"state_check,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Condition) Reset() {
@@ -1674,6 +1676,137 @@ func (x *Condition) GetBackupSettings() string {
 	return ""
 }
 
+func (x *Condition) GetStateCheck() *StateCheck {
+	if x != nil {
+		return x.StateCheck
+	}
+	return nil
+}
+
+// StateCheck has the hashes by which the nodes compare their states.
+type StateCheck struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node's latest checkpoints, oldest first.
+	Checkpoints   []*Checkpoint `protobuf:"bytes,1,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StateCheck) Reset() {
+	*x = StateCheck{}
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StateCheck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StateCheck) ProtoMessage() {}
+
+func (x *StateCheck) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StateCheck.ProtoReflect.Descriptor instead.
+func (*StateCheck) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *StateCheck) GetCheckpoints() []*Checkpoint {
+	if x != nil {
+		return x.Checkpoints
+	}
+	return nil
+}
+
+// Checkpoint is the hash of a node's state at a log index.
+type Checkpoint struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Epoch     string                 `protobuf:"bytes,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Index     uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	Sha256    []byte                 `protobuf:"bytes,4,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	// Nanoseconds since the node left that index; 0 if it is still there.
+	Age           int64 `protobuf:"varint,5,opt,name=age,proto3" json:"age,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Checkpoint) Reset() {
+	*x = Checkpoint{}
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Checkpoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Checkpoint) ProtoMessage() {}
+
+func (x *Checkpoint) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
+func (*Checkpoint) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Checkpoint) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *Checkpoint) GetEpoch() string {
+	if x != nil {
+		return x.Epoch
+	}
+	return ""
+}
+
+func (x *Checkpoint) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *Checkpoint) GetSha256() []byte {
+	if x != nil {
+		return x.Sha256
+	}
+	return nil
+}
+
+func (x *Checkpoint) GetAge() int64 {
+	if x != nil {
+		return x.Age
+	}
+	return 0
+}
+
 type Finding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A code of internal/diagnosis.
@@ -1689,7 +1822,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[16]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1701,7 +1834,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[16]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1714,7 +1847,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{16}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Finding) GetCode() string {
@@ -1761,7 +1894,7 @@ type PromiseRequest struct {
 
 func (x *PromiseRequest) Reset() {
 	*x = PromiseRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[17]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1773,7 +1906,7 @@ func (x *PromiseRequest) String() string {
 func (*PromiseRequest) ProtoMessage() {}
 
 func (x *PromiseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[17]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1786,7 +1919,7 @@ func (x *PromiseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromiseRequest.ProtoReflect.Descriptor instead.
 func (*PromiseRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{17}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PromiseRequest) GetPromise() *Promise {
@@ -1807,7 +1940,7 @@ type PromiseReply struct {
 
 func (x *PromiseReply) Reset() {
 	*x = PromiseReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[18]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1819,7 +1952,7 @@ func (x *PromiseReply) String() string {
 func (*PromiseReply) ProtoMessage() {}
 
 func (x *PromiseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[18]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1832,7 +1965,7 @@ func (x *PromiseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromiseReply.ProtoReflect.Descriptor instead.
 func (*PromiseReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{18}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PromiseReply) GetGranted() bool {
@@ -1870,7 +2003,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[19]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1882,7 +2015,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[19]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1895,7 +2028,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{19}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *JoinRequest) GetServerId() string {
@@ -1935,7 +2068,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[20]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1947,7 +2080,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[20]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1960,7 +2093,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{20}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RemoveRequest) GetNodeId() string {
@@ -1980,7 +2113,7 @@ type TransferRequest struct {
 
 func (x *TransferRequest) Reset() {
 	*x = TransferRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[21]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1992,7 +2125,7 @@ func (x *TransferRequest) String() string {
 func (*TransferRequest) ProtoMessage() {}
 
 func (x *TransferRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[21]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2005,7 +2138,7 @@ func (x *TransferRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRequest.ProtoReflect.Descriptor instead.
 func (*TransferRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TransferRequest) GetNodeId() string {
@@ -2026,7 +2159,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[22]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2038,7 +2171,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[22]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2051,7 +2184,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DrainRequest) GetOn() bool {
@@ -2077,7 +2210,7 @@ type VoteRequest struct {
 
 func (x *VoteRequest) Reset() {
 	*x = VoteRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[23]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2089,7 +2222,7 @@ func (x *VoteRequest) String() string {
 func (*VoteRequest) ProtoMessage() {}
 
 func (x *VoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[23]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2102,7 +2235,7 @@ func (x *VoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRequest.ProtoReflect.Descriptor instead.
 func (*VoteRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *VoteRequest) GetWilling() bool {
@@ -2122,7 +2255,7 @@ type FinalizeRequest struct {
 
 func (x *FinalizeRequest) Reset() {
 	*x = FinalizeRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[24]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2134,7 +2267,7 @@ func (x *FinalizeRequest) String() string {
 func (*FinalizeRequest) ProtoMessage() {}
 
 func (x *FinalizeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[24]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2147,7 +2280,7 @@ func (x *FinalizeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FinalizeRequest) GetBy() string {
@@ -2168,7 +2301,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[25]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2180,7 +2313,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[25]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2193,7 +2326,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Outcome) GetCode() string {
@@ -2221,7 +2354,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[26]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2233,7 +2366,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[26]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2246,7 +2379,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ProposeRequest) GetCommand() []byte {
@@ -2277,7 +2410,7 @@ type AccessCheck struct {
 
 func (x *AccessCheck) Reset() {
 	*x = AccessCheck{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2289,7 +2422,7 @@ func (x *AccessCheck) String() string {
 func (*AccessCheck) ProtoMessage() {}
 
 func (x *AccessCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[27]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2302,7 +2435,7 @@ func (x *AccessCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessCheck.ProtoReflect.Descriptor instead.
 func (*AccessCheck) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AccessCheck) GetIndex() uint64 {
@@ -2331,7 +2464,7 @@ type ProposeReply struct {
 
 func (x *ProposeReply) Reset() {
 	*x = ProposeReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2343,7 +2476,7 @@ func (x *ProposeReply) String() string {
 func (*ProposeReply) ProtoMessage() {}
 
 func (x *ProposeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[28]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2356,7 +2489,7 @@ func (x *ProposeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeReply.ProtoReflect.Descriptor instead.
 func (*ProposeReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ProposeReply) GetResult() *fsmpb.Result {
@@ -2392,7 +2525,7 @@ type ProposeManyRequest struct {
 
 func (x *ProposeManyRequest) Reset() {
 	*x = ProposeManyRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2404,7 +2537,7 @@ func (x *ProposeManyRequest) String() string {
 func (*ProposeManyRequest) ProtoMessage() {}
 
 func (x *ProposeManyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[29]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2417,7 +2550,7 @@ func (x *ProposeManyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeManyRequest.ProtoReflect.Descriptor instead.
 func (*ProposeManyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ProposeManyRequest) GetCommands() [][]byte {
@@ -2444,7 +2577,7 @@ type ProposeManyReply struct {
 
 func (x *ProposeManyReply) Reset() {
 	*x = ProposeManyReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2456,7 +2589,7 @@ func (x *ProposeManyReply) String() string {
 func (*ProposeManyReply) ProtoMessage() {}
 
 func (x *ProposeManyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[30]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2469,7 +2602,7 @@ func (x *ProposeManyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeManyReply.ProtoReflect.Descriptor instead.
 func (*ProposeManyReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ProposeManyReply) GetReplies() []*ProposeReply {
@@ -2487,7 +2620,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2499,7 +2632,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[31]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2512,7 +2645,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 type ReadIndexReply struct {
@@ -2527,7 +2660,7 @@ type ReadIndexReply struct {
 
 func (x *ReadIndexReply) Reset() {
 	*x = ReadIndexReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2539,7 +2672,7 @@ func (x *ReadIndexReply) String() string {
 func (*ReadIndexReply) ProtoMessage() {}
 
 func (x *ReadIndexReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[32]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2552,7 +2685,7 @@ func (x *ReadIndexReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexReply.ProtoReflect.Descriptor instead.
 func (*ReadIndexReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReadIndexReply) GetIndex() uint64 {
@@ -2584,7 +2717,7 @@ type ConfirmRequest struct {
 
 func (x *ConfirmRequest) Reset() {
 	*x = ConfirmRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2596,7 +2729,7 @@ func (x *ConfirmRequest) String() string {
 func (*ConfirmRequest) ProtoMessage() {}
 
 func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[33]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2609,7 +2742,7 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 type ConfirmReply struct {
@@ -2622,7 +2755,7 @@ type ConfirmReply struct {
 
 func (x *ConfirmReply) Reset() {
 	*x = ConfirmReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[34]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2634,7 +2767,7 @@ func (x *ConfirmReply) String() string {
 func (*ConfirmReply) ProtoMessage() {}
 
 func (x *ConfirmReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[34]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2647,7 +2780,7 @@ func (x *ConfirmReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmReply.ProtoReflect.Descriptor instead.
 func (*ConfirmReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ConfirmReply) GetServerId() string {
@@ -2679,7 +2812,7 @@ type QueryRequest struct {
 
 func (x *QueryRequest) Reset() {
 	*x = QueryRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2691,7 +2824,7 @@ func (x *QueryRequest) String() string {
 func (*QueryRequest) ProtoMessage() {}
 
 func (x *QueryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2704,7 +2837,7 @@ func (x *QueryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryRequest.ProtoReflect.Descriptor instead.
 func (*QueryRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *QueryRequest) GetQuery() *fsmpb.Query {
@@ -2748,7 +2881,7 @@ type QueryReply struct {
 
 func (x *QueryReply) Reset() {
 	*x = QueryReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[36]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2893,7 @@ func (x *QueryReply) String() string {
 func (*QueryReply) ProtoMessage() {}
 
 func (x *QueryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[36]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2906,7 @@ func (x *QueryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryReply.ProtoReflect.Descriptor instead.
 func (*QueryReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *QueryReply) GetAnswer() *fsmpb.Answer {
@@ -2817,7 +2950,7 @@ type RecoveryRecords_Performed struct {
 
 func (x *RecoveryRecords_Performed) Reset() {
 	*x = RecoveryRecords_Performed{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[37]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2829,7 +2962,7 @@ func (x *RecoveryRecords_Performed) String() string {
 func (*RecoveryRecords_Performed) ProtoMessage() {}
 
 func (x *RecoveryRecords_Performed) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[37]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3035,14 +3168,27 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\x06region\x18Z \x01(\tR\x06region\x12#\n" +
 	"\rprefer_leader\x18[ \x01(\bR\fpreferLeader\x12\x18\n" +
 	"\areached\x18\\ \x03(\tR\areached\x12\x14\n" +
-	"\x05start\x18] \x01(\x03R\x05start\"\xe1\x01\n" +
+	"\x05start\x18] \x01(\x03R\x05start\"\x9e\x02\n" +
 	"\tCondition\x123\n" +
 	"\bfindings\x18\x01 \x03(\v2\x17.ecp.cluster.v1.FindingR\bfindings\x12\x1d\n" +
 	"\n" +
 	"down_nodes\x18\x02 \x03(\tR\tdownNodes\x12>\n" +
 	"\x0eproxy_findings\x18\x03 \x03(\v2\x17.ecp.cluster.v1.FindingR\rproxyFindings\x12,\n" +
-	"\x0fbackup_settings\x18( \x01(\tH\x00R\x0ebackupSettings\x88\x01\x01B\x12\n" +
-	"\x10_backup_settings\"w\n" +
+	"\x0fbackup_settings\x18( \x01(\tH\x00R\x0ebackupSettings\x88\x01\x01\x12;\n" +
+	"\vstate_check\x18) \x01(\v2\x1a.ecp.cluster.v1.StateCheckR\n" +
+	"stateCheckB\x12\n" +
+	"\x10_backup_settings\"J\n" +
+	"\n" +
+	"StateCheck\x12<\n" +
+	"\vcheckpoints\x18\x01 \x03(\v2\x1a.ecp.cluster.v1.CheckpointR\vcheckpoints\"\x81\x01\n" +
+	"\n" +
+	"Checkpoint\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\tR\x05epoch\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x16\n" +
+	"\x06sha256\x18\x04 \x01(\fR\x06sha256\x12\x10\n" +
+	"\x03age\x18\x05 \x01(\x03R\x03age\"w\n" +
 	"\aFinding\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
@@ -3139,7 +3285,7 @@ func file_cluster_clusterpb_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_clusterpb_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_cluster_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_cluster_clusterpb_cluster_proto_goTypes = []any{
 	(Hello_Kind)(0),                   // 0: ecp.cluster.v1.Hello.Kind
 	(*Hello)(nil),                     // 1: ecp.cluster.v1.Hello
@@ -3158,35 +3304,37 @@ var file_cluster_clusterpb_cluster_proto_goTypes = []any{
 	(*RecoveryRecords)(nil),           // 14: ecp.cluster.v1.RecoveryRecords
 	(*NodeInfo)(nil),                  // 15: ecp.cluster.v1.NodeInfo
 	(*Condition)(nil),                 // 16: ecp.cluster.v1.Condition
-	(*Finding)(nil),                   // 17: ecp.cluster.v1.Finding
-	(*PromiseRequest)(nil),            // 18: ecp.cluster.v1.PromiseRequest
-	(*PromiseReply)(nil),              // 19: ecp.cluster.v1.PromiseReply
-	(*JoinRequest)(nil),               // 20: ecp.cluster.v1.JoinRequest
-	(*RemoveRequest)(nil),             // 21: ecp.cluster.v1.RemoveRequest
-	(*TransferRequest)(nil),           // 22: ecp.cluster.v1.TransferRequest
-	(*DrainRequest)(nil),              // 23: ecp.cluster.v1.DrainRequest
-	(*VoteRequest)(nil),               // 24: ecp.cluster.v1.VoteRequest
-	(*FinalizeRequest)(nil),           // 25: ecp.cluster.v1.FinalizeRequest
-	(*Outcome)(nil),                   // 26: ecp.cluster.v1.Outcome
-	(*ProposeRequest)(nil),            // 27: ecp.cluster.v1.ProposeRequest
-	(*AccessCheck)(nil),               // 28: ecp.cluster.v1.AccessCheck
-	(*ProposeReply)(nil),              // 29: ecp.cluster.v1.ProposeReply
-	(*ProposeManyRequest)(nil),        // 30: ecp.cluster.v1.ProposeManyRequest
-	(*ProposeManyReply)(nil),          // 31: ecp.cluster.v1.ProposeManyReply
-	(*ReadIndexRequest)(nil),          // 32: ecp.cluster.v1.ReadIndexRequest
-	(*ReadIndexReply)(nil),            // 33: ecp.cluster.v1.ReadIndexReply
-	(*ConfirmRequest)(nil),            // 34: ecp.cluster.v1.ConfirmRequest
-	(*ConfirmReply)(nil),              // 35: ecp.cluster.v1.ConfirmReply
-	(*QueryRequest)(nil),              // 36: ecp.cluster.v1.QueryRequest
-	(*QueryReply)(nil),                // 37: ecp.cluster.v1.QueryReply
-	(*RecoveryRecords_Performed)(nil), // 38: ecp.cluster.v1.RecoveryRecords.Performed
-	(*fsmpb.BackupReport)(nil),        // 39: ecp.fsm.v1.BackupReport
-	(*fsmpb.ArchiveReport)(nil),       // 40: ecp.fsm.v1.ArchiveReport
-	(*fsmpb.Result)(nil),              // 41: ecp.fsm.v1.Result
-	(*fsmpb.Query)(nil),               // 42: ecp.fsm.v1.Query
-	(*trafficpb.Query)(nil),           // 43: ecp.traffic.v1.Query
-	(*fsmpb.Answer)(nil),              // 44: ecp.fsm.v1.Answer
-	(*trafficpb.Answer)(nil),          // 45: ecp.traffic.v1.Answer
+	(*StateCheck)(nil),                // 17: ecp.cluster.v1.StateCheck
+	(*Checkpoint)(nil),                // 18: ecp.cluster.v1.Checkpoint
+	(*Finding)(nil),                   // 19: ecp.cluster.v1.Finding
+	(*PromiseRequest)(nil),            // 20: ecp.cluster.v1.PromiseRequest
+	(*PromiseReply)(nil),              // 21: ecp.cluster.v1.PromiseReply
+	(*JoinRequest)(nil),               // 22: ecp.cluster.v1.JoinRequest
+	(*RemoveRequest)(nil),             // 23: ecp.cluster.v1.RemoveRequest
+	(*TransferRequest)(nil),           // 24: ecp.cluster.v1.TransferRequest
+	(*DrainRequest)(nil),              // 25: ecp.cluster.v1.DrainRequest
+	(*VoteRequest)(nil),               // 26: ecp.cluster.v1.VoteRequest
+	(*FinalizeRequest)(nil),           // 27: ecp.cluster.v1.FinalizeRequest
+	(*Outcome)(nil),                   // 28: ecp.cluster.v1.Outcome
+	(*ProposeRequest)(nil),            // 29: ecp.cluster.v1.ProposeRequest
+	(*AccessCheck)(nil),               // 30: ecp.cluster.v1.AccessCheck
+	(*ProposeReply)(nil),              // 31: ecp.cluster.v1.ProposeReply
+	(*ProposeManyRequest)(nil),        // 32: ecp.cluster.v1.ProposeManyRequest
+	(*ProposeManyReply)(nil),          // 33: ecp.cluster.v1.ProposeManyReply
+	(*ReadIndexRequest)(nil),          // 34: ecp.cluster.v1.ReadIndexRequest
+	(*ReadIndexReply)(nil),            // 35: ecp.cluster.v1.ReadIndexReply
+	(*ConfirmRequest)(nil),            // 36: ecp.cluster.v1.ConfirmRequest
+	(*ConfirmReply)(nil),              // 37: ecp.cluster.v1.ConfirmReply
+	(*QueryRequest)(nil),              // 38: ecp.cluster.v1.QueryRequest
+	(*QueryReply)(nil),                // 39: ecp.cluster.v1.QueryReply
+	(*RecoveryRecords_Performed)(nil), // 40: ecp.cluster.v1.RecoveryRecords.Performed
+	(*fsmpb.BackupReport)(nil),        // 41: ecp.fsm.v1.BackupReport
+	(*fsmpb.ArchiveReport)(nil),       // 42: ecp.fsm.v1.ArchiveReport
+	(*fsmpb.Result)(nil),              // 43: ecp.fsm.v1.Result
+	(*fsmpb.Query)(nil),               // 44: ecp.fsm.v1.Query
+	(*trafficpb.Query)(nil),           // 45: ecp.traffic.v1.Query
+	(*fsmpb.Answer)(nil),              // 46: ecp.fsm.v1.Answer
+	(*trafficpb.Answer)(nil),          // 47: ecp.traffic.v1.Answer
 }
 var file_cluster_clusterpb_cluster_proto_depIdxs = []int32{
 	0,  // 0: ecp.cluster.v1.Hello.kind:type_name -> ecp.cluster.v1.Hello.Kind
@@ -3194,68 +3342,70 @@ var file_cluster_clusterpb_cluster_proto_depIdxs = []int32{
 	6,  // 2: ecp.cluster.v1.Promise.members:type_name -> ecp.cluster.v1.Seed
 	12, // 3: ecp.cluster.v1.ProbeRequest.recovery_notices:type_name -> ecp.cluster.v1.RecoveryNotice
 	11, // 4: ecp.cluster.v1.ProbeRequest.handovers:type_name -> ecp.cluster.v1.HandoverHistory
-	38, // 5: ecp.cluster.v1.RecoveryRecords.performed:type_name -> ecp.cluster.v1.RecoveryRecords.Performed
+	40, // 5: ecp.cluster.v1.RecoveryRecords.performed:type_name -> ecp.cluster.v1.RecoveryRecords.Performed
 	12, // 6: ecp.cluster.v1.RecoveryRecords.fences:type_name -> ecp.cluster.v1.RecoveryNotice
 	5,  // 7: ecp.cluster.v1.NodeInfo.promise:type_name -> ecp.cluster.v1.Promise
-	39, // 8: ecp.cluster.v1.NodeInfo.backup:type_name -> ecp.fsm.v1.BackupReport
-	40, // 9: ecp.cluster.v1.NodeInfo.archive:type_name -> ecp.fsm.v1.ArchiveReport
+	41, // 8: ecp.cluster.v1.NodeInfo.backup:type_name -> ecp.fsm.v1.BackupReport
+	42, // 9: ecp.cluster.v1.NodeInfo.archive:type_name -> ecp.fsm.v1.ArchiveReport
 	12, // 10: ecp.cluster.v1.NodeInfo.recovery_notices:type_name -> ecp.cluster.v1.RecoveryNotice
 	13, // 11: ecp.cluster.v1.NodeInfo.quorum_span:type_name -> ecp.cluster.v1.QuorumSpan
 	16, // 12: ecp.cluster.v1.NodeInfo.condition:type_name -> ecp.cluster.v1.Condition
-	17, // 13: ecp.cluster.v1.Condition.findings:type_name -> ecp.cluster.v1.Finding
-	17, // 14: ecp.cluster.v1.Condition.proxy_findings:type_name -> ecp.cluster.v1.Finding
-	5,  // 15: ecp.cluster.v1.PromiseRequest.promise:type_name -> ecp.cluster.v1.Promise
-	15, // 16: ecp.cluster.v1.PromiseReply.info:type_name -> ecp.cluster.v1.NodeInfo
-	28, // 17: ecp.cluster.v1.ProposeRequest.access:type_name -> ecp.cluster.v1.AccessCheck
-	41, // 18: ecp.cluster.v1.ProposeReply.result:type_name -> ecp.fsm.v1.Result
-	26, // 19: ecp.cluster.v1.ProposeReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	28, // 20: ecp.cluster.v1.ProposeReply.recheck:type_name -> ecp.cluster.v1.AccessCheck
-	28, // 21: ecp.cluster.v1.ProposeManyRequest.access:type_name -> ecp.cluster.v1.AccessCheck
-	29, // 22: ecp.cluster.v1.ProposeManyReply.replies:type_name -> ecp.cluster.v1.ProposeReply
-	26, // 23: ecp.cluster.v1.ReadIndexReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	42, // 24: ecp.cluster.v1.QueryRequest.query:type_name -> ecp.fsm.v1.Query
-	43, // 25: ecp.cluster.v1.QueryRequest.traffic:type_name -> ecp.traffic.v1.Query
-	36, // 26: ecp.cluster.v1.QueryRequest.relay:type_name -> ecp.cluster.v1.QueryRequest
-	44, // 27: ecp.cluster.v1.QueryReply.answer:type_name -> ecp.fsm.v1.Answer
-	26, // 28: ecp.cluster.v1.QueryReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	45, // 29: ecp.cluster.v1.QueryReply.traffic:type_name -> ecp.traffic.v1.Answer
-	37, // 30: ecp.cluster.v1.QueryReply.relayed:type_name -> ecp.cluster.v1.QueryReply
-	12, // 31: ecp.cluster.v1.RecoveryRecords.Performed.notice:type_name -> ecp.cluster.v1.RecoveryNotice
-	10, // 32: ecp.cluster.v1.Peer.Probe:input_type -> ecp.cluster.v1.ProbeRequest
-	18, // 33: ecp.cluster.v1.Peer.Promise:input_type -> ecp.cluster.v1.PromiseRequest
-	20, // 34: ecp.cluster.v1.Peer.Join:input_type -> ecp.cluster.v1.JoinRequest
-	21, // 35: ecp.cluster.v1.Peer.Remove:input_type -> ecp.cluster.v1.RemoveRequest
-	22, // 36: ecp.cluster.v1.Peer.Transfer:input_type -> ecp.cluster.v1.TransferRequest
-	27, // 37: ecp.cluster.v1.Peer.Propose:input_type -> ecp.cluster.v1.ProposeRequest
-	30, // 38: ecp.cluster.v1.Peer.ProposeMany:input_type -> ecp.cluster.v1.ProposeManyRequest
-	32, // 39: ecp.cluster.v1.Peer.ReadIndex:input_type -> ecp.cluster.v1.ReadIndexRequest
-	34, // 40: ecp.cluster.v1.Peer.Confirm:input_type -> ecp.cluster.v1.ConfirmRequest
-	36, // 41: ecp.cluster.v1.Peer.Query:input_type -> ecp.cluster.v1.QueryRequest
-	25, // 42: ecp.cluster.v1.Peer.Finalize:input_type -> ecp.cluster.v1.FinalizeRequest
-	23, // 43: ecp.cluster.v1.Peer.Drain:input_type -> ecp.cluster.v1.DrainRequest
-	24, // 44: ecp.cluster.v1.Peer.Vote:input_type -> ecp.cluster.v1.VoteRequest
-	7,  // 45: ecp.cluster.v1.Peer.Stage:input_type -> ecp.cluster.v1.StageRequest
-	8,  // 46: ecp.cluster.v1.Peer.Fetch:input_type -> ecp.cluster.v1.FetchRequest
-	15, // 47: ecp.cluster.v1.Peer.Probe:output_type -> ecp.cluster.v1.NodeInfo
-	19, // 48: ecp.cluster.v1.Peer.Promise:output_type -> ecp.cluster.v1.PromiseReply
-	26, // 49: ecp.cluster.v1.Peer.Join:output_type -> ecp.cluster.v1.Outcome
-	26, // 50: ecp.cluster.v1.Peer.Remove:output_type -> ecp.cluster.v1.Outcome
-	26, // 51: ecp.cluster.v1.Peer.Transfer:output_type -> ecp.cluster.v1.Outcome
-	29, // 52: ecp.cluster.v1.Peer.Propose:output_type -> ecp.cluster.v1.ProposeReply
-	31, // 53: ecp.cluster.v1.Peer.ProposeMany:output_type -> ecp.cluster.v1.ProposeManyReply
-	33, // 54: ecp.cluster.v1.Peer.ReadIndex:output_type -> ecp.cluster.v1.ReadIndexReply
-	35, // 55: ecp.cluster.v1.Peer.Confirm:output_type -> ecp.cluster.v1.ConfirmReply
-	37, // 56: ecp.cluster.v1.Peer.Query:output_type -> ecp.cluster.v1.QueryReply
-	29, // 57: ecp.cluster.v1.Peer.Finalize:output_type -> ecp.cluster.v1.ProposeReply
-	26, // 58: ecp.cluster.v1.Peer.Drain:output_type -> ecp.cluster.v1.Outcome
-	26, // 59: ecp.cluster.v1.Peer.Vote:output_type -> ecp.cluster.v1.Outcome
-	26, // 60: ecp.cluster.v1.Peer.Stage:output_type -> ecp.cluster.v1.Outcome
-	9,  // 61: ecp.cluster.v1.Peer.Fetch:output_type -> ecp.cluster.v1.Chunk
-	47, // [47:62] is the sub-list for method output_type
-	32, // [32:47] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	19, // 13: ecp.cluster.v1.Condition.findings:type_name -> ecp.cluster.v1.Finding
+	19, // 14: ecp.cluster.v1.Condition.proxy_findings:type_name -> ecp.cluster.v1.Finding
+	17, // 15: ecp.cluster.v1.Condition.state_check:type_name -> ecp.cluster.v1.StateCheck
+	18, // 16: ecp.cluster.v1.StateCheck.checkpoints:type_name -> ecp.cluster.v1.Checkpoint
+	5,  // 17: ecp.cluster.v1.PromiseRequest.promise:type_name -> ecp.cluster.v1.Promise
+	15, // 18: ecp.cluster.v1.PromiseReply.info:type_name -> ecp.cluster.v1.NodeInfo
+	30, // 19: ecp.cluster.v1.ProposeRequest.access:type_name -> ecp.cluster.v1.AccessCheck
+	43, // 20: ecp.cluster.v1.ProposeReply.result:type_name -> ecp.fsm.v1.Result
+	28, // 21: ecp.cluster.v1.ProposeReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	30, // 22: ecp.cluster.v1.ProposeReply.recheck:type_name -> ecp.cluster.v1.AccessCheck
+	30, // 23: ecp.cluster.v1.ProposeManyRequest.access:type_name -> ecp.cluster.v1.AccessCheck
+	31, // 24: ecp.cluster.v1.ProposeManyReply.replies:type_name -> ecp.cluster.v1.ProposeReply
+	28, // 25: ecp.cluster.v1.ReadIndexReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	44, // 26: ecp.cluster.v1.QueryRequest.query:type_name -> ecp.fsm.v1.Query
+	45, // 27: ecp.cluster.v1.QueryRequest.traffic:type_name -> ecp.traffic.v1.Query
+	38, // 28: ecp.cluster.v1.QueryRequest.relay:type_name -> ecp.cluster.v1.QueryRequest
+	46, // 29: ecp.cluster.v1.QueryReply.answer:type_name -> ecp.fsm.v1.Answer
+	28, // 30: ecp.cluster.v1.QueryReply.outcome:type_name -> ecp.cluster.v1.Outcome
+	47, // 31: ecp.cluster.v1.QueryReply.traffic:type_name -> ecp.traffic.v1.Answer
+	39, // 32: ecp.cluster.v1.QueryReply.relayed:type_name -> ecp.cluster.v1.QueryReply
+	12, // 33: ecp.cluster.v1.RecoveryRecords.Performed.notice:type_name -> ecp.cluster.v1.RecoveryNotice
+	10, // 34: ecp.cluster.v1.Peer.Probe:input_type -> ecp.cluster.v1.ProbeRequest
+	20, // 35: ecp.cluster.v1.Peer.Promise:input_type -> ecp.cluster.v1.PromiseRequest
+	22, // 36: ecp.cluster.v1.Peer.Join:input_type -> ecp.cluster.v1.JoinRequest
+	23, // 37: ecp.cluster.v1.Peer.Remove:input_type -> ecp.cluster.v1.RemoveRequest
+	24, // 38: ecp.cluster.v1.Peer.Transfer:input_type -> ecp.cluster.v1.TransferRequest
+	29, // 39: ecp.cluster.v1.Peer.Propose:input_type -> ecp.cluster.v1.ProposeRequest
+	32, // 40: ecp.cluster.v1.Peer.ProposeMany:input_type -> ecp.cluster.v1.ProposeManyRequest
+	34, // 41: ecp.cluster.v1.Peer.ReadIndex:input_type -> ecp.cluster.v1.ReadIndexRequest
+	36, // 42: ecp.cluster.v1.Peer.Confirm:input_type -> ecp.cluster.v1.ConfirmRequest
+	38, // 43: ecp.cluster.v1.Peer.Query:input_type -> ecp.cluster.v1.QueryRequest
+	27, // 44: ecp.cluster.v1.Peer.Finalize:input_type -> ecp.cluster.v1.FinalizeRequest
+	25, // 45: ecp.cluster.v1.Peer.Drain:input_type -> ecp.cluster.v1.DrainRequest
+	26, // 46: ecp.cluster.v1.Peer.Vote:input_type -> ecp.cluster.v1.VoteRequest
+	7,  // 47: ecp.cluster.v1.Peer.Stage:input_type -> ecp.cluster.v1.StageRequest
+	8,  // 48: ecp.cluster.v1.Peer.Fetch:input_type -> ecp.cluster.v1.FetchRequest
+	15, // 49: ecp.cluster.v1.Peer.Probe:output_type -> ecp.cluster.v1.NodeInfo
+	21, // 50: ecp.cluster.v1.Peer.Promise:output_type -> ecp.cluster.v1.PromiseReply
+	28, // 51: ecp.cluster.v1.Peer.Join:output_type -> ecp.cluster.v1.Outcome
+	28, // 52: ecp.cluster.v1.Peer.Remove:output_type -> ecp.cluster.v1.Outcome
+	28, // 53: ecp.cluster.v1.Peer.Transfer:output_type -> ecp.cluster.v1.Outcome
+	31, // 54: ecp.cluster.v1.Peer.Propose:output_type -> ecp.cluster.v1.ProposeReply
+	33, // 55: ecp.cluster.v1.Peer.ProposeMany:output_type -> ecp.cluster.v1.ProposeManyReply
+	35, // 56: ecp.cluster.v1.Peer.ReadIndex:output_type -> ecp.cluster.v1.ReadIndexReply
+	37, // 57: ecp.cluster.v1.Peer.Confirm:output_type -> ecp.cluster.v1.ConfirmReply
+	39, // 58: ecp.cluster.v1.Peer.Query:output_type -> ecp.cluster.v1.QueryReply
+	31, // 59: ecp.cluster.v1.Peer.Finalize:output_type -> ecp.cluster.v1.ProposeReply
+	28, // 60: ecp.cluster.v1.Peer.Drain:output_type -> ecp.cluster.v1.Outcome
+	28, // 61: ecp.cluster.v1.Peer.Vote:output_type -> ecp.cluster.v1.Outcome
+	28, // 62: ecp.cluster.v1.Peer.Stage:output_type -> ecp.cluster.v1.Outcome
+	9,  // 63: ecp.cluster.v1.Peer.Fetch:output_type -> ecp.cluster.v1.Chunk
+	49, // [49:64] is the sub-list for method output_type
+	34, // [34:49] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_cluster_clusterpb_cluster_proto_init() }
@@ -3271,7 +3421,7 @@ func file_cluster_clusterpb_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_clusterpb_cluster_proto_rawDesc), len(file_cluster_clusterpb_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   38,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

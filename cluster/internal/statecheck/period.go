@@ -2,7 +2,7 @@ package statecheck
 
 import "time"
 
-// Period is the log time between two checkpoints of a busy log. All other intervals derive from
+// Period is the log time between two checkpoints of a busy log. The other intervals derive from
 // it, so that a test can shorten them together.
 type Period time.Duration
 
@@ -25,9 +25,6 @@ func ParsePeriod(text string) Period {
 	}
 	return min(Period(d), DefaultPeriod)
 }
-
-// CompareEvery is the pause between two comparisons that nobody has asked for: 30 seconds.
-func (p Period) CompareEvery() time.Duration { return time.Duration(p) / 20 }
 
 // OverdueAfter is how long a node may go without an agreement: an hour.
 func (p Period) OverdueAfter() time.Duration { return 6 * time.Duration(p) }
