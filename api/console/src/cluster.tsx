@@ -19,7 +19,7 @@ export function ClusterPage() {
       {c.read_only && <p class="trouble">The cluster is read-only: {c.read_only.message || `set by ${c.read_only.by}`}</p>}
       {archive?.alarms.map((a) => <p class="trouble">{a}</p>)}
       <table>
-        <thead><tr><th>Node</th><th>State</th><th>Streams</th><th class="wide">Address</th>{withRegions && <th class="wide">Region</th>}<th class="wide">Zone</th><th class="wide">Lag</th><th class="wide">Build</th><th class="wide">Certificate expiry</th></tr></thead>
+        <thead><tr><th>Node</th><th>State</th><th>Streams</th><th class="wide">Address</th>{withRegions && <th class="wide">Region</th>}<th class="wide">Zone</th><th class="wide">Lag</th><th class="wide">State agreed</th><th class="wide">Build</th><th class="wide">Certificate expiry</th></tr></thead>
         <tbody>{c.nodes.map((n) => <NodeRow key={n.id} node={n} index={c.index} withRegion={withRegions} />)}</tbody>
       </table>
       {c.nodes.map((n) => n.problem && <p class="trouble">{n.id}: {n.problem}</p>)}
@@ -56,6 +56,7 @@ function NodeRow({ node: n, index, withRegion }: { node: Node; index: number; wi
       {withRegion && <td class="wide">{n.region || "–"}</td>}
       <td class="wide">{n.zone || "–"}</td>
       <td class="wide">{count(Math.max(0, index - n.applied), "entry", "entries")}</td>
+      <td class="wide">{n.state_agreed_at ? <Ago at={n.state_agreed_at} /> : "not compared"}</td>
       <td class="wide">{n.build}</td>
       <td class="wide">{n.certificate_expiry ? new Date(n.certificate_expiry).toLocaleDateString() : "–"}</td>
     </tr>
