@@ -46,7 +46,8 @@
 //
 // A clone of the cluster that uses the same database looks the same, except that both timelines
 // continue. A cluster that is restored from a backup therefore replays revocations from all
-// branches, but only those grants that have no later rival (rights.go, branches.go).
+// branches, but only those grants that have no later rival (rights_plan.go, branches.go).
+// It leaves alone what its own users have changed in the meantime (rights_users.go).
 //
 // # Database outages
 //

@@ -1,10 +1,11 @@
 package archive
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/proto"
@@ -16,133 +17,178 @@ import (
 // repeatRights replays, in a new cluster that was restored from a backup, the permission changes and
 // agent removals that were made after the backup. It runs before the epoch's rows are stored, so
 // that the next leader tries again after a failure.
-//
-// The history may have several branches, and any of them may be production. So all of them can take
-// access away, but a grant counts only if it is from the backup's cluster and has no later rival.
 func (s *session) repeatRights(ctx context.Context, tx pgx.Tx, st *fsm.State) error {
-	id := st.Identity()
-	if id.GetParentClusterId() == "" || id.GetParentClusterId() == s.clusterID {
+	restores := knownRestores(st)
+	if len(restores) == 0 {
 		return nil
 	}
 	epochs, err := readEpochTree(ctx, tx)
 	if err != nil {
 		return err
 	}
-	var enrolments []string
-	for agent := range st.Access().AllAgents() {
-		enrolments = append(enrolments, agent.Enrolment)
-	}
-	fresh := grantsSinceRestore(st)
-	backup := eventID{timeline{id.ParentClusterId, id.ParentEpoch}, id.ParentSeq}
-	for _, tail := range epochs.tailsAfter(backup) {
-		events, err := tail.accessEvents(ctx, tx, enrolments)
-		if err != nil {
+	for _, id := range s.unreplayed(restores, epochs) {
+		backup := eventID{timeline{id.ParentClusterId, id.ParentEpoch}, id.ParentSeq}
+		plan := newAccessPlan(s.cluster.State(), backup)
+		if err := plan.load(ctx, tx, epochs, s.log); err != nil {
 			return fmt.Errorf("load the permission changes made after the backup: %w", err)
 		}
-		log := s.log.With("from_cluster", tail.clusterID, "from_epoch", tail.epoch)
-		sameCluster := tail.clusterID == backup.clusterID
-		for _, e := range events {
-			if e.Replayed && !sameCluster {
-				continue // the original event decides
-			}
-			authoritative := sameCluster && !epochs.hasLaterRival(eventID{tail.timeline, e.Seq}, e.At)
-			r := accessReplay{
-				cluster: s.cluster, log: log.With("seq", e.Seq, "kind", e.Kind), authoritative: authoritative, fresh: fresh,
-			}
-			if tail.abandoned && e.endsGrants() {
-				continue // the backup may have a newer token, or a fleet whose deletion was undone
-			}
-			if tail.abandoned && e.Kind == "binding_put" {
-				// The backup may have a newer version of the binding, so this is no demotion either.
-				r.log.Warn("archive: skipped a role binding from an epoch that the backup's cluster had left", "data", string(e.Data))
-				continue
-			}
-			if err := r.replay(ctx, e); err != nil {
-				return fmt.Errorf("replay %s: %w", e.Kind, err)
-			}
+		replay := accessReplay{cluster: s.cluster, log: s.log, users: newUserChanges(plan)}
+		if err := replay.apply(ctx, plan); err != nil {
+			return fmt.Errorf("replay the permission changes made after the backup: %w", err)
 		}
-		if len(events) > 0 {
-			log.Info("archive: replayed the permission changes that the old cluster made after the backup", "changes", len(events))
+		if plan.events > 0 {
+			s.log.Info("archive: replayed the permission changes that the old cluster made after the backup",
+				"from_cluster", backup.clusterID, "changes", plan.events)
 		}
 	}
 	return nil
 }
 
-// accessReplay replays one event.
+// knownRestores returns the first identities of the new clusters that led to a state, oldest first.
+// Another restore or a recovery replaces the state's own identity, possibly before Postgres is
+// reachable, so the retained events count too.
+func knownRestores(st *fsm.State) []*fsmpb.Identity {
+	var restores []*fsmpb.Identity
+	add := func(id *fsmpb.Identity) {
+		hasOtherParent := id.GetParentClusterId() != "" && id.ParentClusterId != id.ClusterId
+		isKnown := len(restores) > 0 && proto.Equal(id, restores[len(restores)-1])
+		if hasOtherParent && !isKnown {
+			restores = append(restores, id)
+		}
+	}
+	for ev := range st.EventSummaries(0) {
+		add(ev.GetClusterInitialized().GetIdentity())
+	}
+	add(st.Identity())
+	return restores
+}
+
+// unreplayed omits the restores up to the last one whose cluster has already claimed an epoch.
+func (s *session) unreplayed(restores []*fsmpb.Identity, epochs epochTree) []*fsmpb.Identity {
+	for i, id := range slices.Backward(restores) {
+		startedThisEpoch := s.timeline == timeline{id.ClusterId, id.Epoch}
+		hasClaimed := slices.ContainsFunc(epochs, func(e storedEpoch) bool {
+			return e.clusterID == id.ClusterId && e.timeline != s.timeline
+		})
+		if hasClaimed && !startedThisEpoch {
+			return restores[i+1:]
+		}
+	}
+	return restores
+}
+
+// accessReplay applies a plan to the cluster, except where users have decided since the restore.
 type accessReplay struct {
 	cluster Cluster
 	log     *slog.Logger
-	// authoritative is false if the event may be from a copy. It can then only take access away.
-	authoritative bool
-	fresh         freshGrants
+	users   *userChanges
 }
 
-func (r accessReplay) replay(ctx context.Context, e accessEvent) error {
-	if !r.authoritative && e.isExpiry() {
-		return nil // no proxy connects to a copy, so all ephemeral agents expire there
-	}
-	if e.endsGrants() {
-		return r.endGrants(ctx, e)
-	}
-	c, err := e.command()
-	if err != nil {
-		r.logUnreadable(e, err)
-		return nil
-	}
-	if c.GetPutBinding() != nil {
-		return r.putBinding(ctx, c)
-	}
-	_, err = r.propose(ctx, c)
-	return err
-}
-
-func (r accessReplay) logUnreadable(e accessEvent, err error) {
-	r.log.Error("archive: cannot read a permission change made after the backup; repeat it manually", "at", e.At, "error", err)
-}
-
-// putBinding replays a binding. If that is not allowed or not possible, the access that the binding
-// took away still ends.
-func (r accessReplay) putBinding(ctx context.Context, c *fsmpb.Command) error {
-	put := c.GetPutBinding()
-	st := r.cluster.State()
-	var reason string
-	switch {
-	case !r.authoritative:
-		reason = "it may have been made on a clone, or on another branch of the history"
-	case fsm.RequiredLevel(c) > st.FeatureLevel():
-		reason = "it needs a higher feature level, so finalize the upgrade first"
-	default:
-		if applied, err := r.propose(ctx, c); applied || err != nil {
+func (r accessReplay) apply(ctx context.Context, plan *accessPlan) error {
+	for _, name := range slices.Sorted(maps.Keys(plan.endedTokens)) {
+		if err := r.revokeToken(ctx, name); err != nil {
 			return err
 		}
-		reason = "the restored state rejects it, for example because its tenant does not exist"
 	}
-	current, exists := st.Access().Binding(put.Name)
-	remaining := commonGrant(current, put)
-	if !proto.Equal(remaining, put.Grant) {
-		r.log.Warn("archive: skipped a grant made after the backup; create the role binding again if it is needed",
-			"binding", put.Name, "holder", cmp.Or(put.Subject, put.Group, put.Email),
-			"role", put.Grant.Role.String(), "tenant", put.Grant.Tenant, "fleet", put.Grant.Fleet, "reason", reason)
+	for _, c := range plan.revocations {
+		if _, err := r.propose(ctx, c); err != nil {
+			return err
+		}
 	}
+	for _, name := range slices.Sorted(maps.Keys(plan.bindings)) {
+		if err := r.changeBinding(ctx, name, plan.bindings[name]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// access returns the current permissions, and brings r.users up to date with them.
+func (r accessReplay) access() *fsm.Access {
+	st := r.cluster.State()
+	r.users.catchUp(st)
+	return st.Access()
+}
+
+func (r accessReplay) revokeToken(ctx context.Context, name string) error {
+	token, exists := r.access().Token(name)
 	if !exists {
 		return nil
 	}
-	if remaining != nil {
-		demotion := proto.CloneOf(c)
-		demotion.GetPutBinding().Grant = remaining
-		if applied, err := r.propose(ctx, demotion); applied || err != nil {
-			return err
-		}
+	log := r.log.With("token", name)
+	if r.users.issued(token) {
+		log.Info("archive: skipped a change made after the backup, because a user has changed the name since the restore")
+		return nil
 	}
-	_, err := r.propose(ctx, &fsmpb.Command{By: c.By, Op: &fsmpb.Command_DeleteBinding{
-		DeleteBinding: &fsmpb.DeleteBinding{Name: put.Name},
-	}})
+	// The hash protects a token that a user issues before the command is applied.
+	revoke := &fsmpb.Command_RevokeToken{RevokeToken: &fsmpb.RevokeToken{Name: name, Hash: token.Hash}}
+	applied, err := r.propose(ctx, &fsmpb.Command{Op: revoke})
+	if applied {
+		logRemoved(withGrant(log, token.Grant))
+	}
 	return err
 }
 
-// propose reports whether the state accepted a command. A rejection is normal, as for a token that is
-// newer than the backup. After an error, such as a lost leadership, the replay must start again.
+// changeBinding replaces a binding, or deletes it if next is nil.
+func (r accessReplay) changeBinding(ctx context.Context, name string, next *fsmpb.PutBinding) error {
+	row, _ := r.access().Binding(name)
+	current := bindingOf(row)
+	if proto.Equal(current, next) {
+		return nil
+	}
+	if r.users.decided(name, row) {
+		r.log.Info("archive: skipped a change made after the backup, because a user has changed the name since the restore",
+			"binding", name)
+		return nil
+	}
+	if r.users.deletedScopeOf(next.GetGrant()) {
+		next = nil
+	}
+	previous := r.users.bindings[name]
+	if err := r.storeOrNarrow(ctx, name, current, next); err != nil {
+		return err
+	}
+	// A binding's commands have no precondition, so this one may have overwritten a concurrent change.
+	r.users.catchUp(r.cluster.State())
+	if latest := r.users.bindings[name]; latest != previous {
+		_, err := r.storeBinding(ctx, name, bindingOf(latest.GetBindingPut()))
+		return err
+	}
+	return nil
+}
+
+// storeOrNarrow stores a binding. If the state rejects it, the access that it takes away still ends.
+func (r accessReplay) storeOrNarrow(ctx context.Context, name string, current, next *fsmpb.PutBinding) error {
+	if next != nil {
+		if applied, err := r.storeBinding(ctx, name, next); applied || err != nil {
+			return err
+		}
+		logSkipped(r.log, next, "the restored state rejects it, for example because of a quota")
+	}
+	if remaining := commonBinding(current, next); remaining != nil {
+		if applied, err := r.storeBinding(ctx, name, remaining); applied || err != nil {
+			return err
+		}
+	}
+	applied, err := r.storeBinding(ctx, name, nil)
+	if applied {
+		logRemoved(withBinding(r.log, current))
+	}
+	return err
+}
+
+// storeBinding proposes a binding, or its deletion if put is nil.
+func (r accessReplay) storeBinding(ctx context.Context, name string, put *fsmpb.PutBinding) (applied bool, err error) {
+	if put == nil {
+		return r.propose(ctx, &fsmpb.Command{Op: &fsmpb.Command_DeleteBinding{DeleteBinding: &fsmpb.DeleteBinding{Name: name}}})
+	}
+	return r.propose(ctx, &fsmpb.Command{Op: &fsmpb.Command_PutBinding{PutBinding: put}})
+}
+
+// propose reports whether the state accepted a command. A rejection is normal, as for a certificate
+// that has expired. After an error, such as a lost leadership, the replay must start again.
 func (r accessReplay) propose(ctx context.Context, c *fsmpb.Command) (applied bool, err error) {
+	c.By, c.Origin = replayAuthor, &fsmpb.Origin{Address: replayAddress}
 	result, err := r.cluster.Propose(ctx, c)
 	if err != nil {
 		return false, err
@@ -154,19 +200,19 @@ func (r accessReplay) propose(ctx context.Context, c *fsmpb.Command) (applied bo
 	return rejection == nil, nil
 }
 
-// commonGrant returns the access that both versions of a binding give, or nil if there is none.
-func commonGrant(current *fsmpb.Binding, put *fsmpb.PutBinding) *fsmpb.Grant {
-	if current == nil {
-		return nil
-	}
-	a, b := current.Grant, put.Grant
-	sameHolder := current.Subject == put.Subject && current.Group == put.Group && fsm.SameEmail(current.Email, put.Email)
-	overlap := scopesOverlap(a.Tenant, b.Tenant) && scopesOverlap(a.Fleet, b.Fleet)
-	if !sameHolder || !overlap {
-		return nil
-	}
-	return &fsmpb.Grant{Role: min(a.Role, b.Role), Tenant: cmp.Or(a.Tenant, b.Tenant), Fleet: cmp.Or(a.Fleet, b.Fleet)}
+func logRemoved(log *slog.Logger) {
+	log.Warn("archive: removed a grant that ended after the backup; create it again if it is needed")
 }
 
-// scopesOverlap compares two tenants or two fleets. The empty name stands for all of them.
-func scopesOverlap(a, b string) bool { return a == "" || b == "" || a == b }
+func logSkipped(log *slog.Logger, put *fsmpb.PutBinding, reason string) {
+	withBinding(log, put).Warn("archive: skipped a grant made after the backup; create the role binding again if it is needed",
+		"reason", reason)
+}
+
+func withBinding(log *slog.Logger, b *fsmpb.PutBinding) *slog.Logger {
+	return withGrant(log.With("binding", b.GetName(), "holder", b.GetSubject()+b.GetGroup()+b.GetEmail()), b.GetGrant())
+}
+
+func withGrant(log *slog.Logger, g *fsmpb.Grant) *slog.Logger {
+	return log.With("role", g.GetRole().String(), "tenant", g.GetTenant(), "fleet", g.GetFleet())
+}

@@ -16,20 +16,28 @@ import (
 )
 
 // permissionKinds are the kinds of events whose effect on permissions a restored cluster replays. It
-// also replays agentRemoved, but only for the agents that it has.
+// also replays agentRemoved, but only for the agents that it has. timeRewound is only noted.
 var permissionKinds = []string{
-	"binding_put", "binding_deleted", "token_revoked", "certificate_revoked", tokenPut, fleetDeleted, tenantDeleted,
+	bindingPut, "binding_deleted", "token_revoked", "certificate_revoked", tokenPut, fleetDeleted, tenantDeleted, timeRewound,
 }
 
 const (
 	agentRemoved  = "agent_removed"
+	bindingPut    = "binding_put"
 	tokenPut      = "token_put"
 	fleetDeleted  = "fleet_deleted"
 	tenantDeleted = "tenant_deleted"
+	timeRewound   = "time_rewound"
 )
 
-// replayAuthor is the author of replayed changes.
-const replayAuthor = "archive"
+const (
+	// replayAuthor is the author of replayed changes. Unlike those of a user with that name, they have
+	// no request ID.
+	replayAuthor = "archive"
+	// replayAddress is their client address, which stands for the leader itself. The audit log and its
+	// indexes have only the events with an address.
+	replayAddress = "127.0.0.1"
+)
 
 // selectAccessEvents selects the events after $3 that have the kinds $4, or may have removed an agent
 // with one of the enrolment IDs $5. A quarantined event is in either table, or in both. The times of
@@ -106,6 +114,39 @@ func (e accessEvent) isExpiry() bool {
 	return json.Unmarshal(e.Data, &data) == nil && data.Cause == "expired"
 }
 
+// endsGrants reports whether the event can end tokens or bindings as a side effect, without events of
+// their own. Only that effect is replayed: a deleted fleet or tenant is part of the restored
+// configuration, and the archive lacks the hash of a replacement token.
+func (e accessEvent) endsGrants() bool {
+	return e.Kind == tokenPut || e.Kind == fleetDeleted || e.Kind == tenantDeleted
+}
+
+// endedGrants selects either one token, or all tokens and bindings of a tenant or fleet.
+type endedGrants struct{ token, tenant, fleet string }
+
+func (g endedGrants) covers(grant *fsmpb.Grant) bool {
+	sameTenant := g.tenant != "" && g.tenant == grant.GetTenant()
+	return sameTenant && (g.fleet == "" || g.fleet == grant.GetFleet())
+}
+
+func (e accessEvent) endedGrants() (endedGrants, error) {
+	if e.Content != nil {
+		ev := &fsmpb.Event{}
+		err := proto.Unmarshal(e.Content, ev)
+		return endedGrants{token: ev.GetTokenPut().GetName(), tenant: ev.Tenant, fleet: ev.Fleet}, err
+	}
+	if e.Kind != tokenPut {
+		return endedGrants{tenant: e.Tenant, fleet: e.Fleet}, nil
+	}
+	original, err := e.originalData()
+	if err != nil {
+		return endedGrants{}, err
+	}
+	var data struct{ Name string }
+	err = json.Unmarshal(original, &data)
+	return endedGrants{token: data.Name}, err
+}
+
 // command returns the command that caused the event.
 func (e accessEvent) command() (*fsmpb.Command, error) {
 	var data struct {
@@ -122,9 +163,9 @@ func (e accessEvent) command() (*fsmpb.Command, error) {
 	if err := json.Unmarshal(original, &data); err != nil {
 		return nil, err
 	}
-	c := &fsmpb.Command{By: replayAuthor}
+	c := &fsmpb.Command{}
 	switch {
-	case e.Kind == "binding_put":
+	case e.Kind == bindingPut:
 		role := fsmpb.Grant_Role(fsmpb.Grant_Role_value[strings.ToUpper(data.Grant.Role)])
 		c.Op = &fsmpb.Command_PutBinding{PutBinding: &fsmpb.PutBinding{
 			Name: data.Name, Subject: data.Subject, Group: data.Group, Email: data.Email,

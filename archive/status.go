@@ -77,6 +77,7 @@ func (a *Archive) Inventory(ctx context.Context) (*wire.ArchiveDatabase, error) 
 		b.Exec(beginLookup)
 		b.Query(selectCursor, []any{id.GetClusterId(), id.GetEpoch()}, func(rows pgx.Rows) error { return scanCursor(rows, out) })
 		b.QueryRow(selectLosses, nil, &out.Gaps, &out.GapEvents, &out.LastGapAt, &out.Quarantined)
+		b.QueryRow(countReplayedRevocations, []any{id.GetClusterId()}, &out.ReplayedRevocations)
 		for i, name := range inventoried() {
 			t := &out.Tables[i]
 			t.Name = name
@@ -108,6 +109,19 @@ const selectLosses = `
 SELECT count(*), coalesce(sum(to_seq - from_seq + 1), 0), max(noticed_at) AT TIME ZONE 'UTC',
     (SELECT count(*) FROM archive_quarantine)
 FROM archive_gaps`
+
+// countReplayedRevocations counts the events by which a replay took access away, for a day after the
+// cluster's first claim. A binding that keeps its holder and its scope, or gets a wider one, counts only
+// if its role is lower. The first condition saves older clusters the search.
+const countReplayedRevocations = `
+SELECT count(*) FROM fleet_events
+WHERE (SELECT min(created_at) FROM archive_epochs WHERE cluster = $1) > now() - interval '1 day'
+    AND cluster = $1 AND address <> '' AND left(by, 128) = '` + replayAuthor + `' AND request_id = ''
+    AND (kind <> '` + bindingPut + `' OR data ? 'previous' AND NOT (
+        data @> ((data->'previous') - 'grant')
+        AND data->'previous'->'grant' @> ((data->'grant') - 'role')
+        AND array_position('{viewer,operator,admin}', data->'grant'->>'role')
+            >= array_position('{viewer,operator,admin}', data->'previous'->'grant'->>'role')))`
 
 // selectCursor selects how far a timeline is stored, and until when it is digested.
 const selectCursor = `

@@ -101,6 +101,9 @@ type ArchiveDatabase struct {
 	Tables      []ArchiveTable `json:"tables"`
 	// MissingIndexes are the indexes for the history and audit filters that are not built yet.
 	MissingIndexes []string `json:"missing_indexes,omitempty"`
+	// ReplayedRevocations is the number of tokens, role bindings, certificates and agents that lost
+	// access when a new cluster replayed the changes made after its backup. It is 0 after a day.
+	ReplayedRevocations uint64 `json:"replayed_revocations,omitempty"`
 }
 
 // ArchiveCursor shows how far events are stored, and which node wrote last.
