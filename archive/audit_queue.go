@@ -1,8 +1,10 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -33,6 +35,8 @@ const (
 	auditLinger   = time.Second
 	// auditFlushTimeout is how long a stopping node tries to store its waiting entries.
 	auditFlushTimeout = 3 * time.Second
+	// auditPatience is how long entries may wait before AuditError reports them.
+	auditPatience = time.Minute
 )
 
 const (
@@ -55,6 +59,17 @@ func (a *Archive) RecordAction(e wire.AuditEntry) {
 	a.actions.add(e)
 }
 
+// AuditError returns an error if this node has been unable to store its audit entries for a minute.
+// Each batch needs a new connection, so that can happen while events are still archived.
+func (a *Archive) AuditError(now time.Time) error {
+	cause := cmp.Or(a.actions.overdue(now), a.refusals.overdue(now))
+	if cause == nil {
+		return nil
+	}
+	return fmt.Errorf("its audit entries (%d) have waited for over a minute, and are lost if it stops: %w",
+		a.actions.len()+a.refusals.len(), cause)
+}
+
 // auditQueue holds the entries for one table until they are stored. Any goroutine may add entries,
 // but only storeAudit removes them.
 type auditQueue struct {
@@ -70,6 +85,10 @@ type auditQueue struct {
 
 	mu      sync.Mutex
 	entries []wire.AuditEntry // oldest first
+	// waitingSince is when the first entry arrived, or else when the last batch was stored.
+	waitingSince time.Time
+	// fault is the error of the last attempt, or nil if it succeeded.
+	fault error
 }
 
 // newAuditQueues returns both queues. newMetrics registers their counters.
@@ -94,6 +113,9 @@ func (q *auditQueue) add(e wire.AuditEntry) {
 	for _, field := range []*string{&e.What, &e.Tenant, &e.Fleet, &e.By, &e.Address, &e.RequestID, &e.Credential, &e.Detail} {
 		// A substring would keep the request's whole URL in memory.
 		*field = strings.Clone((*field)[:min(len(*field), maxAuditFieldBytes)])
+	}
+	if len(q.entries) == 0 {
+		q.waitingSince = time.Now()
 	}
 	q.entries = append(q.entries, e)
 	select {
@@ -120,6 +142,27 @@ func (q *auditQueue) remove(n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.entries = slices.Delete(q.entries, 0, n)
+	q.waitingSince = time.Now()
+	q.fault = nil
+}
+
+// fail records a failed attempt, and reports whether it is the first since the last success.
+func (q *auditQueue) fail(err error) (isFirst bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	isFirst = q.fault == nil
+	q.fault = err
+	return isFirst
+}
+
+// overdue returns the last failure if the entries have waited for too long.
+func (q *auditQueue) overdue(now time.Time) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if now.Sub(q.waitingSince) < auditPatience {
+		return nil
+	}
+	return q.fault
 }
 
 // storeAudit stores a queue's entries in batches, and retries a batch that fails, until ctx ends.
@@ -137,7 +180,11 @@ func (a *Archive) storeAudit(ctx context.Context, q *auditQueue) {
 				pause = auditLinger
 				continue
 			}
-			a.log.Debug("archive: cannot store audit entries; retrying", "table", q.table, "error", err)
+			level := slog.LevelDebug
+			if q.fail(err) && ctx.Err() == nil {
+				level = slog.LevelWarn
+			}
+			a.log.Log(ctx, level, "archive: cannot store audit entries; retrying", "table", q.table, "error", err)
 			pause = min(2*pause, maxBackoff)
 		}
 	}

@@ -25,6 +25,7 @@ type problemCase struct {
 
 var problemCases = map[diagnosis.Code]problemCase{
 	diagnosis.ArchiveBaseFailing:  nodeFinding("warning", diagnosis.ArchiveBaseFailing),
+	diagnosis.AuditEntriesWaiting: nodeFinding("warning", diagnosis.AuditEntriesWaiting),
 	diagnosis.ClockSkew:           nodeFinding("warning", diagnosis.ClockSkew),
 	diagnosis.DiskSpaceLow:        nodeFinding("warning", diagnosis.DiskSpaceLow),
 	diagnosis.FormerMemberRunning: nodeFinding("warning", diagnosis.FormerMemberRunning),
@@ -102,6 +103,9 @@ var problemCases = map[diagnosis.Code]problemCase{
 	}},
 	diagnosis.ArchiveIndexesMissing: {"note", "archive status", func(x *installation) {
 		x.archive.inventory.MissingIndexes = []string{"idx_history_kind"}
+	}},
+	diagnosis.RevocationsReplayed: {"note", "audit --by archive", func(x *installation) {
+		x.archive.inventory.ReplayedRevocations = 2
 	}},
 	diagnosis.ArchiveLag: {"warning", "archive status", func(x *installation) {
 		x.change(web)

@@ -71,6 +71,22 @@ func TestProblemsOfCluster(t *testing.T) {
 	})
 }
 
+func TestArchiveDownIncludesWaitingAuditEntries(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var c diagnosed
+		r := newRig(t, withoutNetwork, c.install)
+		c.nodes["n2"] = diagnosis.Node{Findings: []diagnosis.Finding{{Code: diagnosis.AuditEntriesWaiting, Cause: "wrong password"}}}
+		r.get(problemsPath).lists("warning AuditEntriesWaiting n2")
+
+		c.report.Archive = &fsmpb.ArchiveReport{Reason: "connection refused"}
+		status := r.get(problemsPath).lists("warning ArchiveDown cluster")
+		if cause := status.Problems[0].Cause; !strings.Contains(cause, "audit entries are waiting on n2") {
+			t.Errorf("the cause is %q", cause)
+		}
+	})
+}
+
 func TestProblemsOfProxies(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

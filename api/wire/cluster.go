@@ -174,12 +174,22 @@ type Restored struct {
 	Paused *[]PausedFleet `json:"paused,omitempty"`
 	// LostCAs lists the local CAs that the backup lacks, as TENANT/ISSUER. It is a pointer like Paused.
 	LostCAs *[]string `json:"lost_cas,omitempty"`
-	// Grants lists the tokens and role bindings of the deleted tenants that the restore brings back. It is
-	// a pointer like Paused.
+	// Grants lists the tokens and role bindings of the deleted tenants and fleets that the restore brings
+	// back. It is a pointer like Paused.
 	Grants *[]RestoredGrant `json:"grants,omitempty"`
+	// LostAgents counts the agents that those tenants and fleets lack. It is a pointer like Paused.
+	LostAgents *[]LostAgents `json:"lost_agents,omitempty"`
 }
 
-// RestoredGrant is a token or role binding whose tenant a restore brings back.
+// LostAgents counts a fleet's agents that ended when it or its tenant was deleted. A restore does not
+// enrol them again, so their proxies get no updates until the machines join again.
+type LostAgents struct {
+	Tenant string `json:"tenant"`
+	Fleet  string `json:"fleet"`
+	Count  int    `json:"count"`
+}
+
+// RestoredGrant is a token or role binding whose tenant or fleet a restore brings back.
 type RestoredGrant struct {
 	// Kind is "token" or "binding".
 	Kind string `json:"kind"`
@@ -205,6 +215,8 @@ const (
 	// its tenant. That happens if the tenant was deleted after the backup, and then created or
 	// restored again.
 	OmittedNewer = "newer"
+	// OmittedFleetDeleted means that the grant ended with its fleet, which returns without it.
+	OmittedFleetDeleted = "fleet_deleted"
 )
 
 // PausedFleet is a fleet whose proxies get the revision Served, or else Stable, after a restore, until

@@ -11,21 +11,41 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// Grants lists the tokens and role bindings of the tenants that a restore brings back, and says
-// which of them it omits or ends. It applies the restore to a copy of the state, so that it cannot
-// disagree with the real one.
-func Grants(current *fsm.State, backup *fsm.Backup) (grants []wire.RestoredGrant) {
+// Access lists the tokens and role bindings of the tenants and fleets that a restore brings back, says
+// which of them it omits or ends, and counts the agents that they lack. It applies the restore to a
+// copy of the state, so that it cannot disagree with the real one.
+func Access(current *fsm.State, backup *fsm.Backup) ([]wire.RestoredGrant, []wire.LostAgents) {
 	restored, ok := simulate(current, backup)
 	if !ok {
-		return nil
+		return nil, nil
 	}
+	o := &outcome{current: current, backup: backup.State, restored: restored, returningTenants: map[string]bool{}}
 	// A tenant that comes back starts a new history.
-	returns := map[string]bool{}
 	for saved := range backup.Tenants("") {
 		row, _ := restored.Tenant(saved.Name)
-		returns[saved.Name] = row.GetFirstSeq() != saved.FirstSeq || row.GetFirstTenantSeq() != saved.FirstTenantSeq
+		o.returningTenants[saved.Name] = row.GetFirstSeq() != saved.FirstSeq || row.GetFirstTenantSeq() != saved.FirstTenantSeq
 	}
-	access := restored.Access()
+	grants := o.tenantGrants()
+	missing := o.missingFleetGrants()
+	deleted := o.deletedFleets(missing)
+	for _, grant := range missing {
+		if deleted[fleetID{grant.Tenant, grant.Fleet}] {
+			grants = append(grants, grant)
+		}
+	}
+	return grants, o.lostAgents(deleted)
+}
+
+// outcome has the states that take part in a restore.
+type outcome struct {
+	current, backup, restored *fsm.State
+	returningTenants          map[string]bool
+}
+
+// tenantGrants lists the grants of the returning tenants.
+func (o *outcome) tenantGrants() (grants []wire.RestoredGrant) {
+	current, backup, returns := o.current, o.backup, o.returningTenants
+	access := o.restored.Access()
 	for k := range backup.Access().Tokens("") {
 		if !returns[k.Grant.Tenant] || hasExpired(k, current) {
 			continue

@@ -8,9 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/internal/history"
 	"github.com/org/envoy-control-plane/api/internal/rest"
-	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/diagnosis"
@@ -22,11 +20,8 @@ const (
 	electionGrace = 2 * time.Second
 	// readOnlyGrace is the delay of the alert ReadOnlyForLong.
 	readOnlyGrace = time.Hour
-	// toleratedLag is the threshold of the alert ArchiveLag.
-	toleratedLag = 5 * time.Minute
 
 	showCluster = "ecpctl cluster"
-	showArchive = "ecpctl archive status"
 )
 
 // checkCluster checks the control plane itself. It returns the report that it used, which may be nil.
@@ -58,6 +53,7 @@ func (k *checkup) checkCluster(ctx context.Context) *fsmpb.ClusterReport {
 		k.checkBackups(report.GetBackup())
 		k.checkBackupSettings(report, nodes)
 		k.checkArchive(ctx, report.GetArchive())
+		k.mergeWaitingAuditEntries()
 	}
 	return report
 }
@@ -179,24 +175,4 @@ func describeExpiry(nanos int64, now time.Time) string {
 		return "expired at " + rest.FormatTime(nanos)
 	}
 	return "expires at " + rest.FormatTime(nanos)
-}
-
-func (k *checkup) checkArchive(ctx context.Context, leader *fsmpb.ArchiveReport) {
-	// The database of a new cluster has no tables until the first events are stored.
-	inUse := k.service.deps.History.HasArchive() && k.st.ArchivedSeq() > 0
-	inventory := inUse && !k.skipInventory && leader.GetReason() == ""
-	a := k.service.deps.History.ArchiveJSON(&rest.Call{Ctx: ctx, Principal: k.who}, k.st, leader, inventory)
-	found := history.Alarms(a, k.now)
-	k.archiveAlarms = len(found) > 0
-	for _, f := range found {
-		k.Add(f.Code, diagnosis.Cluster(), f.Cause, showArchive)
-	}
-	if a.Database != nil && len(a.Database.MissingIndexes) > 0 {
-		k.Add(diagnosis.ArchiveIndexesMissing, diagnosis.Cluster(),
-			"the archive lacks indexes, so filters of the history and the audit log can be slow", showArchive)
-	}
-	lag := time.Duration(a.LagSeconds) * time.Second
-	if a.State == wire.ArchiveLagging && a.DatabaseError == "" && lag >= toleratedLag {
-		k.Add(diagnosis.ArchiveLag, diagnosis.Cluster(), fmt.Sprintf("events have waited for %s to be archived", lag), showArchive)
-	}
 }

@@ -148,7 +148,7 @@ func Alarms(a *wire.Archive, now time.Time) (out []diagnosis.Finding) {
 	if a.State == wire.ArchiveDown {
 		alarm(diagnosis.ArchiveDown, "events are not being archived: %s", a.Reason)
 	} else if a.Reason != "" {
-		alarm(diagnosis.ArchiveGap, "changes may have been lost: %s", a.Reason)
+		alarm(diagnosis.ArchiveGap, "changes may have been lost: %s; revocations among them are not repeated", a.Reason)
 	}
 	if o := a.Outbox; o.MaxBytes > 0 && o.Bytes > o.MaxBytes/2 {
 		alarm(diagnosis.OutboxNearBound, "the outbox is more than half full: %d of %d bytes", o.Bytes, o.MaxBytes)
@@ -163,7 +163,8 @@ func Alarms(a *wire.Archive, now time.Time) (out []diagnosis.Finding) {
 		return out
 	}
 	if at := a.Database.LastGapAt; at != nil && now.Sub(*at) < freshGap {
-		alarm(diagnosis.ArchiveGap, "events were lost before they could be archived (detected at %s)", at.Format(time.RFC3339))
+		alarm(diagnosis.ArchiveGap, "events were lost before they could be archived (detected at %s); "+
+			"revocations among them are not repeated after a restore into a new cluster, so take a new backup", at.Format(time.RFC3339))
 	}
 	if n := a.Database.Quarantined; n > 0 {
 		alarm(diagnosis.EventsSetAside, "Postgres rejected %d of the events; see the table archive_quarantine", n)

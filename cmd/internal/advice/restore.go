@@ -40,9 +40,24 @@ func RestoredGrant(g wire.RestoredGrant) string {
 		return "warning: the restore omits the " + grant + ", because more access was revoked since the backup " +
 			"than the cluster can remember; create it again if it is needed"
 	case wire.OmittedNameTaken:
-		return "warning: the restore omits the " + grant + ", because its name is now used in another scope"
+		return "warning: the restore omits the " + grant + ", because its name is now used in another scope; " +
+			"create it again under another name if it is needed"
+	case wire.OmittedFleetDeleted:
+		command := "bindings put"
+		if g.Kind == "token" {
+			command = "token create"
+		}
+		return "warning: the restore omits the " + grant + ", because a deleted fleet returns without its tokens " +
+			"and bindings; create it again if it is needed, with: ecpctl " + command
 	case wire.OmittedNewer:
 		return "warning: the restore ends the " + grant + ", which is newer than the backup; create it again if it is needed"
 	}
 	return "warning: the restore omits the " + grant + ": " + g.Omitted
+}
+
+// LostAgents says how many agents a fleet lacks after a restore, and how to enrol them again.
+func LostAgents(lost wire.LostAgents) string {
+	return fmt.Sprintf(`fleet %s/%s returns without %d of its agents, whose Envoys get no updates; unless you removed `+
+		`them on purpose, repeat "ecp-agent join" on their machines, with a token from: `+
+		`ecpctl --tenant %[1]s join-tokens create %[2]s --fleet %[2]s --uses %[3]d`, lost.Tenant, lost.Fleet, lost.Count)
 }

@@ -107,7 +107,8 @@ reverted, but remain in the archive's history. To bootstrap a new cluster from a
 of its nodes with --restore instead.
 
 A deleted tenant comes back with its tokens and role bindings, except those that were revoked,
-replaced or narrowed after the backup. The output lists both kinds.
+replaced or narrowed after the backup. A deleted fleet loses its own, and both lose their
+agents. The output lists them.
 
 Nodes that have an encryption key for secrets use it to sign their backups. They reject a backup
 without a valid signature, because it may have been tampered with, unless you use --force.`,
@@ -148,6 +149,9 @@ without a valid signature, because it may have been tampered with, unless you us
 			}
 			for _, g := range *cmp.Or(done.Grants, &[]wire.RestoredGrant{}) {
 				t.Line("%s", cli.Clean(advice.RestoredGrant(g)))
+			}
+			for _, lost := range *cmp.Or(done.LostAgents, &[]wire.LostAgents{}) {
+				t.Line("warning: %s", cli.Clean(advice.LostAgents(lost)))
 			}
 			if o.DryRun {
 				t.Line("it can be restored; nothing was changed")

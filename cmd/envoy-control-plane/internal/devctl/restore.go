@@ -47,6 +47,11 @@ func (s *session) restore(ctx context.Context) error {
 			s.say("%s", advice.RestoredGrant(g))
 		}
 	}
+	if restored.LostAgents != nil {
+		for _, lost := range *restored.LostAgents {
+			s.say("warning: %s", advice.LostAgents(lost))
+		}
+	}
 	if restored.Paused == nil {
 		return nil
 	}
