@@ -335,6 +335,14 @@ generate: $(BUF) console envoy ## Regenerate code, the console bundle, docs/refe
 	ECP_GENERATE=1 $(GO_TEST) -run 'Reference|Released' ./api/openapi/checker ./api/wire ./cmd/ecp-agent ./cmd/ecpctl ./cmd/envoy-control-plane/... ./deploy/released ./internal/agent/agentapi ./internal/diagnosis ./internal/gateway/ingress
 	ECP_GENERATE=1 $(GO_TEST) -run GeneratedSchemas ./internal/gateway/document
 
+# This is no part of make generate, because a pinned level is frozen. The first run of the tests records
+# their logs, and the second pins some of them.
+.PHONY: pins
+pins: ## Pin the behaviour of Apply at the feature levels that have no pins yet, in fsm/testdata/pins
+	@export ECP_RECORD_LOGS="$$(mktemp -d)"; trap 'rm -rf "$$ECP_RECORD_LOGS"' EXIT; \
+	  $(GO_TEST) -short -skip TestEveryLevelIsPinned ./fsm; \
+	  ECP_GENERATE=1 $(GO_TEST) -run TestEveryLevelIsPinned ./fsm
+
 .PHONY: generate-check
 generate-check: ## Check that the generated files are up to date
 	@sums() { git ls-files -co --exclude-standard '*.pb.go' '*_gen.go' api/console/dist internal/gateway/document/schemas docs/reference deploy/released $(NOTICES) | xargs sha256sum; }; \

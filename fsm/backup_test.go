@@ -24,6 +24,7 @@ func (m *machine) take(of *machine) (sha256 []byte) {
 		m.backups = map[string]*fsm.State{}
 	}
 	m.backups[string(sum[:])] = read
+	m.recordBackup(sum[:], of)
 	return sum[:]
 }
 

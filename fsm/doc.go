@@ -33,7 +33,13 @@
 // The state's feature level, not the binary's version, determines which commands exist and how they
 // behave. The level is set through the log and only increases, so every binary replays an entry at
 // the level at which it was first applied. Any change to the behaviour of Apply, even a bug fix,
-// must be gated on a new level (level.go).
+// must be gated on a new level (level.go). The logs in testdata/pins detect a change that is not.
+//
+// Apply rejects a command that is too new for the level, but not every field that is. Older binaries
+// ignore a field that they do not know, or store it without acting on it, so their state could differ
+// from that of a binary that knows it. Only the API keeps such fields out of the log at an old level:
+// it checks RequiredLevel before it proposes a command (api/internal/rest/write.go). Any other code
+// that proposes a new field must check the level itself.
 //
 // # Quotas
 //

@@ -28,3 +28,10 @@ const (
 	MaxEndedGrantsPerTenant = maxEndedGrantsPerTenant
 	MaxEndedGrants          = maxEndedGrants
 )
+
+// WithoutLevel returns a copy of the state that can be compared with a state at another feature level.
+func (s *State) WithoutLevel() *State {
+	c := *s
+	c.level, c.levelIndex = 0, 0
+	return &c
+}

@@ -20,6 +20,8 @@ type machine struct {
 	now    int64
 	// backups by their checksum.
 	backups map[string]*fsm.State
+	// recorded is a copy of the log, if make pins is recording (pins_record_test.go).
+	recorded *storedLog
 }
 
 func newMachine(t testing.TB) *machine { return founded(t, fsm.SupportedLevel) }
@@ -37,6 +39,7 @@ func (m *machine) do(c *fsmpb.Command) *fsmpb.Result {
 	m.now += 1e6
 	entry := &fsmpb.Entry{Stamp: m.now, Commands: []*fsmpb.Command{c}}
 	m.log = append(m.log, entry)
+	m.record(entry)
 	next, results, events := m.state.ApplyWith(uint64(len(m.log)), entry, func(sha256 []byte) *fsm.State { return m.backups[string(sha256)] })
 	m.state, m.events = next, events
 	return results[0]
