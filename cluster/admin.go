@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
+	"github.com/org/envoy-control-plane/cluster/internal/placement"
 	"github.com/org/envoy-control-plane/fsm"
 )
 
@@ -221,7 +222,7 @@ func (n *Node) removeAsLeader(ctx context.Context, nodeID string) error {
 	}
 	for _, id := range going {
 		n.log.Info("removing a node on request", "server_id", id, "why", why)
-		if err := n.membership.apply(rt, remove, raft.Server{ID: raft.ServerID(id)}); err != nil {
+		if err := n.membership.apply(rt, placement.Remove, raft.Server{ID: raft.ServerID(id)}); err != nil {
 			return err
 		}
 		n.membership.record(ctx, rt, why)
@@ -231,27 +232,27 @@ func (n *Node) removeAsLeader(ctx context.Context, nodeID string) error {
 
 // incarnationsToRemove returns the incarnations of a node in the order of their removal,
 // or why they cannot be removed.
-func incarnationsToRemove(servers []serverStatus, nodeID string) ([]string, error) {
+func incarnationsToRemove(servers []placement.Server, nodeID string) ([]string, error) {
 	var going []string
 	voter := false
 	for _, s := range servers {
 		switch {
-		case nodeOf(s.serverID) != nodeID:
+		case nodeOf(s.ServerID) != nodeID:
 			continue
-		case s.alive:
-			going = append(going, s.serverID)
+		case s.Alive:
+			going = append(going, s.ServerID)
 		default:
-			going = append([]string{s.serverID}, going...) // dead ones first: that never costs the majority
+			going = append([]string{s.ServerID}, going...) // dead ones first: that never costs the majority
 		}
-		voter = voter || s.voter
+		voter = voter || s.Voter
 	}
-	voters, alive := votersWithout(servers, going...)
+	voters, alive := placement.VotersWithout(servers, going...)
 	switch {
 	case len(going) == 0:
 		return nil, fsm.Refusal(fsm.CodeNodeNotFound, "no node %q in the cluster", nodeID)
 	case voter && voters == 0:
 		return nil, fsm.Refusal(fsm.CodeWouldLoseQuorum, "node %q is the only voter", nodeID)
-	case voter && !quorumWithout(servers, going...):
+	case voter && !placement.QuorumWithout(servers, going...):
 		return nil, fsm.Refusal(fsm.CodeWouldLoseQuorum, "without node %q only %d of %d voters are alive, which is not a quorum", nodeID, alive, voters)
 	}
 	return going, nil

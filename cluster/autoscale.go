@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
+	"github.com/org/envoy-control-plane/cluster/internal/placement"
 )
 
 // A node cannot tell a scale-down from a restart. An autoscaled one therefore gives up its membership
@@ -47,10 +48,10 @@ func (n *Node) resign(ctx context.Context, rt *runtime) {
 }
 
 // markScaledDown marks the autoscaled servers that the leader should remove.
-func (m *membership) markScaledDown(statuses []serverStatus, seen *livenessTracker) {
+func (m *membership) markScaledDown(statuses []placement.Server, seen *livenessTracker) {
 	for i, s := range statuses {
-		if m.n.cfg.isAutoscaled(nodeOf(s.serverID)) && seen.servers[s.serverID].silent >= forgetAutoscaledAfter {
-			statuses[i].lost = true
+		if m.n.cfg.isAutoscaled(nodeOf(s.ServerID)) && seen.servers[s.ServerID].silent >= forgetAutoscaledAfter {
+			statuses[i].Lost = true
 		}
 	}
 }

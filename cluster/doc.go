@@ -31,9 +31,9 @@
 //
 // The Raft configuration defines the members; gossip makes no decisions. A server id identifies a
 // node together with its disk, so a node with a new disk is a new server (a new incarnation), which
-// joins as a non-voter. The leader probes all servers, and plan picks the next change: one at a
-// time, and never one that would lose quorum. No IP addresses are stored: names are resolved on
-// every dial. If all members have a region, and there are three or more, plan gives none a quorum.
+// joins as a non-voter. The leader probes all servers, and internal/placement picks the next change:
+// one at a time, and never one that would lose quorum. No IP addresses are stored: names are resolved
+// on every dial. If all members have a region, and there are three or more, none gets a quorum.
 //
 // # Failures
 //

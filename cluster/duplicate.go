@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/org/envoy-control-plane/cluster/internal/placement"
 	"github.com/org/envoy-control-plane/cluster/transport"
 )
 
@@ -24,14 +25,14 @@ const successionAfter = 20 * time.Second
 // predecessor returns why a server cannot join yet: another incarnation of its node is alive, or
 // was a moment ago. "" if it can.
 func (m *membership) predecessor(serverID string, servers []raft.Server) string {
-	var seen []serverStatus // a new leader has not seen anybody yet
+	var seen []placement.Server // a new leader has not seen anybody yet
 	if p := m.seen.Load(); p != nil {
 		seen = *p
 	}
 	for _, s := range servers {
 		id := string(s.ID)
 		if nodeOf(id) != nodeOf(serverID) || id == serverID ||
-			slices.ContainsFunc(seen, func(o serverStatus) bool { return o.serverID == id && o.gone }) {
+			slices.ContainsFunc(seen, func(o placement.Server) bool { return o.ServerID == id && o.Gone }) {
 			continue
 		}
 		_, address := transport.SplitAddress(s.Address)

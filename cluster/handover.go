@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
+	"github.com/org/envoy-control-plane/cluster/internal/placement"
 )
 
 // A leader that works may still be badly placed: a cut link keeps its changes from some nodes, or
@@ -84,7 +85,7 @@ func (m *membership) wantsPreferred(term uint64) bool {
 func (m *membership) handOverIfBetterPlaced(ctx context.Context, evidence *successorEvidence, round *probeRound) {
 	reason := cutLink()
 	successor := evidence.bridge(round)
-	if successor == "" && m.wantsPreferred(round.term) && round.due.change == nothing {
+	if successor == "" && m.wantsPreferred(round.term) && round.due.Change == placement.Nothing {
 		reason = preference()
 		successor = evidence.preferred(round)
 	}
@@ -101,16 +102,16 @@ func (m *membership) handOverIfBetterPlaced(ctx context.Context, evidence *succe
 func (m *membership) fitSince(round, previous *probeRound, now time.Time) map[string]time.Time {
 	since := map[string]time.Time{}
 	for _, s := range round.statuses {
-		if !isFitToLead(s, m.n.ident.ServerID(), round.infos) || !m.n.timekeeper.isCredible(s.serverID) {
+		if !isFitToLead(s, m.n.ident.ServerID(), round.infos) || !m.n.timekeeper.isCredible(s.ServerID) {
 			continue
 		}
-		since[s.serverID] = now
+		since[s.ServerID] = now
 		if previous == nil || previous.term != round.term {
 			continue
 		}
-		hasRestarted := previous.infos[s.serverID].GetStart() != round.infos[s.serverID].Start
-		if before, wasFit := previous.fitSince[s.serverID]; wasFit && !hasRestarted {
-			since[s.serverID] = before
+		hasRestarted := previous.infos[s.ServerID].GetStart() != round.infos[s.ServerID].Start
+		if before, wasFit := previous.fitSince[s.ServerID]; wasFit && !hasRestarted {
+			since[s.ServerID] = before
 		}
 	}
 	return since
@@ -118,10 +119,10 @@ func (m *membership) fitSince(round, previous *probeRound, now time.Time) map[st
 
 // isFitToLead reports whether a follower is a healthy voter that would keep the leadership. Apart
 // from the clock, which fitSince checks, every other reason for a handover must be ruled out here.
-func isFitToLead(s serverStatus, leader string, infos map[string]*clusterpb.NodeInfo) bool {
-	info := infos[s.serverID]
-	votes := s.voter && s.willing && !s.leader
-	isHealthy := s.alive && s.caughtUp && isAvailable(info)
+func isFitToLead(s placement.Server, leader string, infos map[string]*clusterpb.NodeInfo) bool {
+	info := infos[s.ServerID]
+	votes := s.Voter && s.Willing && !s.Leader
+	isHealthy := s.Alive && s.CaughtUp && isAvailable(info)
 	if !votes || !isHealthy {
 		return false
 	}
@@ -131,6 +132,6 @@ func isFitToLead(s serverStatus, leader string, infos map[string]*clusterpb.Node
 	// Each node that can forward writes to the leader must be able to forward them to its
 	// successor.
 	return !slices.ContainsFunc(slices.Collect(maps.Values(infos)), func(other *clusterpb.NodeInfo) bool {
-		return slices.Contains(other.Unreachable, s.serverID) && !slices.Contains(other.Unreachable, leader)
+		return slices.Contains(other.Unreachable, s.ServerID) && !slices.Contains(other.Unreachable, leader)
 	})
 }

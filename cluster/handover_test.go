@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
+	"github.com/org/envoy-control-plane/cluster/internal/placement"
 )
 
 // electFirst makes the first host the leader, as an election would.
@@ -180,7 +181,7 @@ func TestFitToLead(t *testing.T) {
 	fit := func(change func(candidate, other *clusterpb.NodeInfo)) bool {
 		candidate, other := &clusterpb.NodeInfo{Ready: true}, &clusterpb.NodeInfo{}
 		change(candidate, other)
-		s := serverStatus{serverID: "candidate", voter: true, willing: true, alive: true, caughtUp: true}
+		s := placement.Server{ServerID: "candidate", Voter: true, Willing: true, Alive: true, CaughtUp: true}
 		return isFitToLead(s, "leader", map[string]*clusterpb.NodeInfo{"candidate": candidate, "other": other})
 	}
 	if !fit(func(_, o *clusterpb.NodeInfo) { o.Unreachable = []string{"candidate", "leader"} }) {
@@ -204,7 +205,7 @@ func TestFitToLead(t *testing.T) {
 func TestOnlyConsecutiveResponsesAreEvidence(t *testing.T) {
 	began := time.Now()
 	round := &probeRound{
-		statuses: []serverStatus{{serverID: "leader"}, {serverID: "voter"}, {serverID: "far", silent: time.Hour}},
+		statuses: []placement.Server{{ServerID: "leader"}, {ServerID: "voter"}, {ServerID: "far", Silent: time.Hour}},
 		infos:    map[string]*clusterpb.NodeInfo{"leader": {}, "voter": {}},
 		fitSince: map[string]time.Time{"voter": began},
 	}

@@ -8,13 +8,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
+	"github.com/org/envoy-control-plane/cluster/internal/placement"
 	"github.com/org/envoy-control-plane/cluster/store"
 )
 
@@ -129,10 +129,7 @@ func (i *identity) ServerID() string {
 func (i *identity) ClusterID() string { return i.get().ClusterId }
 
 // nodeOf returns the node id of a server id.
-func nodeOf(serverID string) string {
-	id, _, _ := strings.Cut(serverID, "/")
-	return id
-}
+func nodeOf(serverID string) string { return placement.NodeOf(serverID) }
 
 // update changes the identity on disk, then in memory. If change returns an error,
 // update returns it and changes nothing. change must not call i.

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
+	"github.com/org/envoy-control-plane/cluster/internal/placement"
 	"github.com/org/envoy-control-plane/cluster/transport"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -34,11 +35,11 @@ type membership struct {
 	// Results of the leader's most recent probes:
 
 	// seen holds the status of each server in the configuration; nil before the first probe.
-	seen atomic.Pointer[[]serverStatus]
+	seen atomic.Pointer[[]placement.Server]
 	// latest is the last round. It may be from an earlier term.
 	latest atomic.Pointer[probeRound]
 	// next is the next planned step.
-	next atomic.Pointer[step]
+	next atomic.Pointer[placement.Step]
 	// full is set while the disks of a majority of the voters are full.
 	full atomic.Bool
 }
@@ -62,8 +63,8 @@ type probeRound struct {
 	term     uint64
 	servers  []raft.Server
 	infos    map[string]*clusterpb.NodeInfo
-	statuses []serverStatus
-	due      step
+	statuses []placement.Server
+	due      placement.Step
 	// transferring are the servers that missed the probe, but are receiving a slow transfer.
 	transferring []string
 	// fitSince says since when each voter that could take over has been fit to lead.
@@ -107,10 +108,10 @@ func (m *membership) probeServers(ctx context.Context, rt *runtime, seen *livene
 	transferring := seen.excuseTransfers(rt.streams, infos)
 	m.markScaledDown(statuses, seen)
 	for i, s := range statuses {
-		statuses[i].region = regionOf(m.n.State(), s.serverID, infos[s.serverID])
+		statuses[i].Region = regionOf(m.n.State(), s.ServerID, infos[s.ServerID])
 	}
 	m.seen.Store(&statuses)
-	due := plan(statuses)
+	due := placement.Plan(statuses)
 	m.next.Store(&due)
 	round := probeRound{term: term, servers: servers, infos: infos, statuses: statuses, due: due, transferring: transferring}
 	round.fitSince = m.fitSince(&round, m.latest.Load(), time.Now())
@@ -173,11 +174,11 @@ func (m *membership) reconcile(ctx context.Context, round probeRound) {
 	due := round.due
 	m.n.watchDiskSpace(ctx, rt, servers, round.infos)
 	m.handOverIfBlocked(ctx, servers, round.infos)
-	if due.change == nothing {
+	if due.Change == placement.Nothing {
 		return
 	}
-	if due.change == demote && due.id == m.n.ident.ServerID() {
-		m.n.log.Info("transferring leadership so that this node can be demoted", "why", due.why)
+	if due.Change == placement.Demote && due.ServerID == m.n.ident.ServerID() {
+		m.n.log.Info("transferring leadership so that this node can be demoted", "why", due.Why)
 		if err := m.n.transferAsLeader(ctx, ""); err != nil {
 			m.n.log.Warn("cannot change the membership", "error", err)
 		}
@@ -188,26 +189,26 @@ func (m *membership) reconcile(ctx context.Context, round probeRound) {
 	if now, _ := m.n.leadership.get(); now != term || !slices.Equal(servers, rt.servers()) {
 		return
 	}
-	m.n.log.Info("changing the membership", "change", due.change, "server_id", due.id, "why", due.why)
-	at := slices.IndexFunc(servers, func(s raft.Server) bool { return string(s.ID) == due.id })
-	if err := m.apply(rt, due.change, servers[at]); err != nil {
-		m.n.log.Warn("cannot change the membership", "server_id", due.id, "error", err)
+	m.n.log.Info("changing the membership", "change", due.Change, "server_id", due.ServerID, "why", due.Why)
+	at := slices.IndexFunc(servers, func(s raft.Server) bool { return string(s.ID) == due.ServerID })
+	if err := m.apply(rt, due.Change, servers[at]); err != nil {
+		m.n.log.Warn("cannot change the membership", "server_id", due.ServerID, "error", err)
 		return
 	}
-	m.record(ctx, rt, due.why)
+	m.record(ctx, rt, due.Why)
 }
 
 // apply commits one change; m.changing is held.
-func (m *membership) apply(rt *runtime, c change, s raft.Server) error {
+func (m *membership) apply(rt *runtime, c placement.Change, s raft.Server) error {
 	var f raft.IndexFuture
 	switch c {
-	case promote:
+	case placement.Promote:
 		f = rt.raft.AddVoter(s.ID, s.Address, 0, changeTimeout)
-	case demote:
+	case placement.Demote:
 		f = rt.raft.DemoteVoter(s.ID, 0, changeTimeout)
-	case remove:
+	case placement.Remove:
 		f = rt.raft.RemoveServer(s.ID, 0, changeTimeout)
-	case nothing:
+	case placement.Nothing:
 		return nil
 	}
 	err := rt.awaitChange(f)
@@ -373,8 +374,8 @@ type liveness struct {
 	probes int           // consecutive probes that found it alive
 }
 
-// observe records the result of a probe and fills in the remaining status fields for plan.
-func (t *livenessTracker) observe(term uint64, now time.Time, servers []serverStatus) []serverStatus {
+// observe records the result of a probe and fills in the remaining status fields for the plan.
+func (t *livenessTracker) observe(term uint64, now time.Time, servers []placement.Server) []placement.Server {
 	if t.term != term {
 		t.term, t.last, t.servers = term, now, nil
 	}
@@ -383,19 +384,19 @@ func (t *livenessTracker) observe(term uint64, now time.Time, servers []serverSt
 	next := make(map[string]liveness, len(servers))
 	for i := range servers {
 		s := &servers[i]
-		was := t.servers[s.serverID]
-		if s.alive {
-			was = liveness{zone: s.zone, probes: was.probes + 1}
+		was := t.servers[s.ServerID]
+		if s.Alive {
+			was = liveness{zone: s.Zone, probes: was.probes + 1}
 		} else {
 			was.silent, was.probes = was.silent+passed, 0
 		}
-		next[s.serverID] = was
-		s.zone = was.zone
-		s.silent = was.silent
-		s.caughtUp = s.caughtUp && was.probes >= minProbes
-		s.gone = was.silent >= successionAfter
-		s.failed = t.replaceAfter > 0 && was.silent >= t.replaceAfter
-		s.lost = t.forgetAfter > 0 && was.silent >= t.forgetAfter
+		next[s.ServerID] = was
+		s.Zone = was.zone
+		s.Silent = was.silent
+		s.CaughtUp = s.CaughtUp && was.probes >= minProbes
+		s.Gone = was.silent >= successionAfter
+		s.Failed = t.replaceAfter > 0 && was.silent >= t.replaceAfter
+		s.Lost = t.forgetAfter > 0 && was.silent >= t.forgetAfter
 	}
 	t.servers = next
 	return servers
@@ -416,15 +417,15 @@ func (t *livenessTracker) excuseTransfers(streams *transport.Streams, infos map[
 }
 
 // serverStatuses combines the Raft configuration with the responses to a probe.
-func serverStatuses(leader string, servers []raft.Server, infos map[string]*clusterpb.NodeInfo, commit uint64) []serverStatus {
-	out := make([]serverStatus, 0, len(servers))
+func serverStatuses(leader string, servers []raft.Server, infos map[string]*clusterpb.NodeInfo, commit uint64) []placement.Server {
+	out := make([]placement.Server, 0, len(servers))
 	for _, s := range servers {
 		info := infos[string(s.ID)]
-		out = append(out, serverStatus{
-			serverID: string(s.ID), zone: info.GetZone(), voter: s.Suffrage == raft.Voter,
-			leader: string(s.ID) == leader, alive: info != nil && !info.OutOfRaft,
-			preferred: info.GetPreferLeader(),
-			willing:   info.GetVoter(), caughtUp: info != nil && info.Applied+maxLag >= commit && info.Applied > 0,
+		out = append(out, placement.Server{
+			ServerID: string(s.ID), Zone: info.GetZone(), Voter: s.Suffrage == raft.Voter,
+			Leader: string(s.ID) == leader, Alive: info != nil && !info.OutOfRaft,
+			Preferred: info.GetPreferLeader(),
+			Willing:   info.GetVoter(), CaughtUp: info != nil && info.Applied+maxLag >= commit && info.Applied > 0,
 		})
 	}
 	return out

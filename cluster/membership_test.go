@@ -18,6 +18,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
 	"github.com/org/envoy-control-plane/cluster/gossip"
+	"github.com/org/envoy-control-plane/cluster/internal/placement"
 	"github.com/org/envoy-control-plane/cluster/transport"
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
@@ -321,42 +322,42 @@ func TestRemovalsKeepAMajority(t *testing.T) {
 func TestAttendance(t *testing.T) {
 	at := time.Unix(1000, 0)
 	a := &livenessTracker{replaceAfter: 10 * time.Second, forgetAfter: 20 * time.Second}
-	look := func(term uint64, after time.Duration, alive bool) serverStatus {
+	look := func(term uint64, after time.Duration, alive bool) placement.Server {
 		at = at.Add(after)
-		s := serverStatus{serverID: "n1/1", alive: alive, caughtUp: alive}
+		s := placement.Server{ServerID: "n1/1", Alive: alive, CaughtUp: alive}
 		if alive {
-			s.zone = "a"
+			s.Zone = "a"
 		}
-		return a.observe(term, at, []serverStatus{s})[0]
+		return a.observe(term, at, []placement.Server{s})[0]
 	}
 	for i := range minProbes {
-		if s := look(1, time.Second, true); s.caughtUp != (i == minProbes-1) || s.failed {
+		if s := look(1, time.Second, true); s.CaughtUp != (i == minProbes-1) || s.Failed {
 			t.Errorf("look %d: %+v", i, s)
 		}
 	}
 	for i := range 20 {
 		s := look(1, time.Second, false)
-		if s.failed != (i >= 9) || s.lost != (i >= 19) || s.zone != "a" {
+		if s.Failed != (i >= 9) || s.Lost != (i >= 19) || s.Zone != "a" {
 			t.Errorf("%d s of silence: %+v", i+1, s)
 		}
 	}
-	if s := look(1, time.Second, true); s.failed || s.lost || s.caughtUp {
+	if s := look(1, time.Second, true); s.Failed || s.Lost || s.CaughtUp {
 		t.Errorf("back: %+v", s)
 	}
 	// A leader that was suspended does not know whether the others were silent.
-	if s := look(1, time.Hour, false); s.failed {
+	if s := look(1, time.Hour, false); s.Failed {
 		t.Errorf("after an hour's sleep: %+v", s)
 	}
 	look(1, 4*time.Second, false)
-	if s := look(1, 4*time.Second, false); !s.failed {
+	if s := look(1, 4*time.Second, false); !s.Failed {
 		t.Errorf("silent: %+v", s)
 	}
-	if s := look(2, 4*time.Second, false); s.failed || s.zone != "" {
+	if s := look(2, 4*time.Second, false); s.Failed || s.Zone != "" {
 		t.Errorf("a new term: %+v", s)
 	}
 	never := &livenessTracker{}
-	never.observe(1, at, []serverStatus{{serverID: "n1/1"}})
-	if s := never.observe(1, at.Add(time.Second), []serverStatus{{serverID: "n1/1"}})[0]; s.failed || s.lost {
+	never.observe(1, at, []placement.Server{{ServerID: "n1/1"}})
+	if s := never.observe(1, at.Add(time.Second), []placement.Server{{ServerID: "n1/1"}})[0]; s.Failed || s.Lost {
 		t.Errorf("%+v", s)
 	}
 }
@@ -369,19 +370,30 @@ func TestStandings(t *testing.T) {
 		"n2/1": {Voter: true, Applied: 100, OutOfRaft: true}, // its disk failed: it answers, but does not vote
 		"n3/1": {Applied: 100 - maxLag - 1},
 	}, 100)
-	want := []serverStatus{
-		{serverID: "n1/1", zone: "a", voter: true, leader: true, alive: true, willing: true, caughtUp: true},
-		{serverID: "n2/1", voter: true, willing: true, caughtUp: true},
-		{serverID: "n3/1", alive: true},
-		{serverID: "n4/1"},
+	want := []placement.Server{
+		{ServerID: "n1/1", Zone: "a", Voter: true, Leader: true, Alive: true, Willing: true, CaughtUp: true},
+		{ServerID: "n2/1", Voter: true, Willing: true, CaughtUp: true},
+		{ServerID: "n3/1", Alive: true},
+		{ServerID: "n4/1"},
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("%+v", got)
 	}
 }
 
+// serversOf reads one server from each word: V for a voter, L for the leader and N for a non-voter, in
+// lower case if it is down.
+func serversOf(words string) (servers []placement.Server) {
+	for i, word := range strings.Fields(words) {
+		servers = append(servers, placement.Server{
+			ServerID: fmt.Sprintf("n%d/1", i+1), Voter: strings.ContainsAny(word, "VvL"), Alive: word == strings.ToUpper(word),
+		})
+	}
+	return servers
+}
+
 func TestRemovable(t *testing.T) {
-	twice := append(statusesOf("L V v"), serverStatus{serverID: "n3/2", voter: true, alive: true})
+	twice := append(serversOf("L V v"), placement.Server{ServerID: "n3/2", Voter: true, Alive: true})
 	if got, err := incarnationsToRemove(twice, "n3"); err != nil || !slices.Equal(got, []string{"n3/1", "n3/2"}) {
 		t.Errorf("%v, %v", got, err)
 	}
@@ -396,7 +408,7 @@ func TestRemovable(t *testing.T) {
 		{"L V V v v", "n2", "only 2 of 4 voters are alive"},
 		{"L", "n9", "no node"},
 	} {
-		_, err := incarnationsToRemove(statusesOf(c.servers), c.node)
+		_, err := incarnationsToRemove(serversOf(c.servers), c.node)
 		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s without %s: %v", c.servers, c.node, err)
 		}

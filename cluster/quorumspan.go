@@ -137,8 +137,8 @@ func (n *Node) checkQuorum() {
 	var responding []string
 	if seen := n.membership.seen.Load(); seen != nil {
 		for _, s := range *seen {
-			if s.alive {
-				responding = append(responding, s.serverID)
+			if s.Alive {
+				responding = append(responding, s.ServerID)
 			}
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/org/envoy-control-plane/cluster/internal/placement"
 	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
@@ -203,9 +204,12 @@ func (s *simulation) flap(a, b []string, every time.Duration) (end func()) {
 
 func regionalPlanOf(seed uint64) simPlan {
 	r := rand.New(rand.NewPCG(seed, 7))
-	layouts := []string{"a* b c", "a a a b* c", "a* a* b b c", "a a a b* b* c", "a a b c* d"}
-	words := layouts[r.IntN(len(layouts))]
-	p, _ := regionalPlan(words)
+	layouts := []struct {
+		words  string
+		voters int // the most of which no region needs to hold a quorum
+	}{{"a* b c", 3}, {"a a a b* c", 3}, {"a* a* b b c", 5}, {"a a a b* b* c", 5}, {"a a b c* d", 5}}
+	layout := layouts[r.IntN(len(layouts))]
+	p, _ := regionalPlan(layout.words)
 	faults := regionalFaults()
 	for i := range 3 + r.IntN(3) {
 		step := simStep{
@@ -217,15 +221,15 @@ func regionalPlanOf(seed uint64) simPlan {
 		}
 		p.steps = append(p.steps, step)
 	}
-	p.settled = func(s *simulation) error { return s.checkPlacement(strings.Fields(strings.ReplaceAll(words, "*", ""))) }
+	p.settled = func(s *simulation) error { return s.checkPlacement(layout.voters) }
 	return p
 }
 
 // checkPlacement checks that the voters and the leader come to rest where they belong.
-func (s *simulation) checkPlacement(regions []string) error {
+func (s *simulation) checkPlacement(wantedVoters int) error {
 	isPlaced := func() bool {
 		n, voters := s.leaderNode(), strings.Fields(s.voterRegions())
-		if n == nil || !n.cfg.PreferLeader || len(voters) != wantedVoters(regions) {
+		if n == nil || !n.cfg.PreferLeader || len(voters) != wantedVoters {
 			return false
 		}
 		// The regions are sorted, so one with a quorum would fill more than half of the positions
@@ -236,7 +240,7 @@ func (s *simulation) checkPlacement(regions []string) error {
 			}
 		}
 		next := n.membership.next.Load()
-		return next != nil && next.change == nothing
+		return next != nil && next.Change == placement.Nothing
 	}
 	// The schedules are too short for more than three handovers, which delay the next by four
 	// minutes.

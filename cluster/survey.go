@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
+	"github.com/org/envoy-control-plane/cluster/internal/placement"
 )
 
 const (
@@ -31,9 +32,9 @@ type survey struct {
 func (m *membership) survey(ctx context.Context, rt *runtime, round *probeRound) survey {
 	var all, missing []string
 	for _, s := range round.statuses {
-		all = append(all, s.serverID)
-		if !round.reaches(s.serverID) {
-			missing = append(missing, s.serverID)
+		all = append(all, s.ServerID)
+		if !round.reaches(s.ServerID) {
+			missing = append(missing, s.ServerID)
 		}
 	}
 	var (
@@ -91,8 +92,8 @@ func (n *Node) reachableAmong(ctx context.Context, serverIDs []string) (reached 
 // silence returns how long the leader has not reached a server, 0 for an unknown one.
 func (r *probeRound) silence(serverID string) time.Duration {
 	for _, s := range r.statuses {
-		if s.serverID == serverID {
-			return s.silent
+		if s.ServerID == serverID {
+			return s.Silent
 		}
 	}
 	return 0
@@ -128,8 +129,8 @@ func (e *successorEvidence) add(s survey, before, after *probeRound) {
 	e.last = s.at
 	e.voters = map[string]voterEvidence{}
 	for voter, reached := range s.reached {
-		missed := slices.ContainsFunc(after.statuses, func(o serverStatus) bool {
-			return before.reaches(o.serverID) && after.reaches(o.serverID) && !slices.Contains(reached, o.serverID)
+		missed := slices.ContainsFunc(after.statuses, func(o placement.Server) bool {
+			return before.reaches(o.ServerID) && after.reaches(o.ServerID) && !slices.Contains(reached, o.ServerID)
 		})
 		if missed || len(reached) == 0 {
 			continue
@@ -161,17 +162,17 @@ func (e *successorEvidence) hasShown(voter string, round *probeRound, d time.Dur
 func (e *successorEvidence) bridge(round *probeRound) (successor string) {
 	needed, most := cutLink().evidence, 0
 	for _, s := range round.statuses {
-		if !e.hasShown(s.serverID, round, needed) {
+		if !e.hasShown(s.ServerID, round, needed) {
 			continue
 		}
 		gained := 0
-		for id, since := range e.voters[s.serverID].extra {
+		for id, since := range e.voters[s.ServerID].extra {
 			if e.last.Sub(since) >= needed && round.silence(id) >= needed {
 				gained++
 			}
 		}
-		if gained > most || gained > 0 && gained == most && s.preferred {
-			successor, most = s.serverID, gained
+		if gained > most || gained > 0 && gained == most && s.Preferred {
+			successor, most = s.ServerID, gained
 		}
 	}
 	return successor

@@ -1,4 +1,4 @@
-package cluster
+package placement
 
 import (
 	"cmp"
@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// These rules of plan keep any one region from holding a quorum. They count the votes of servers
+// These rules of Plan keep any one region from holding a quorum. They count the votes of servers
 // that are down, so an outage changes neither the rules that apply nor the number of voters.
 
 // minRegions is the number of regions from which a cluster can survive the loss of any of them.
@@ -18,14 +18,14 @@ const minRegions = 3
 func (l serverList) spansRegions() bool {
 	regions := map[string]bool{}
 	for _, s := range l {
-		if !s.voter && !s.alive {
+		if !s.Voter && !s.Alive {
 			continue
 		}
-		if s.region == "" {
+		if s.Region == "" {
 			return false
 		}
-		if s.willing || !s.alive {
-			regions[s.region] = true
+		if s.Willing || !s.Alive {
+			regions[s.Region] = true
 		}
 	}
 	return len(regions) >= minRegions
@@ -33,12 +33,12 @@ func (l serverList) spansRegions() bool {
 
 // growAcrossRegions promotes a node if that leads to the next odd number of voters. Three voters
 // are always better than fewer, but five only if no region holds a quorum of them.
-func (l serverList) growAcrossRegions() step {
+func (l serverList) growAcrossRegions() Step {
 	voters, ready := l.voterSet(), l.candidates()
 	needed := 1 + len(voters)%2
-	hasUnwilling := slices.ContainsFunc(voters, func(s serverStatus) bool { return s.alive && !s.willing })
+	hasUnwilling := slices.ContainsFunc(voters, func(s Server) bool { return s.Alive && !s.Willing })
 	if len(voters) >= maxVoters || len(ready) < needed || hasUnwilling {
-		return step{}
+		return Step{}
 	}
 	first := voters.bestAddition(ready)
 	grown := voters.with(first)
@@ -46,64 +46,64 @@ func (l serverList) growAcrossRegions() step {
 		grown = grown.with(grown.bestAddition(voterSet(ready).without(first)))
 	}
 	if region := grown.crowdedRegion(); region != "" && len(grown) == maxVoters {
-		return step{why: fmt.Sprintf("%d voters would give region %s a quorum; more nodes are needed in other regions", maxVoters, region)}
+		return Step{Why: fmt.Sprintf("%d voters would give region %s a quorum; more nodes are needed in other regions", maxVoters, region)}
 	}
-	return step{promote, first.serverID, "enough nodes are available for a larger, odd number of voters"}
+	return Step{Promote, first.ServerID, "enough nodes are available for a larger, odd number of voters"}
 }
 
 // demoteSurplus completes a change that has left one voter too many. Availability comes first: a
 // voter that is down goes before any that is alive, even if that crowds a region.
-func (l serverList) demoteSurplus() step {
+func (l serverList) demoteSurplus() Step {
 	voters := l.voterSet()
 	if !hasSurplus(len(voters)) {
-		return step{}
+		return Step{}
 	}
-	demotable := slices.DeleteFunc(slices.Clone(voters), func(s serverStatus) bool {
-		return s.leader && s.willing || !quorumWithout(l, s.serverID)
+	demotable := slices.DeleteFunc(slices.Clone(voters), func(s Server) bool {
+		return s.Leader && s.Willing || !QuorumWithout(l, s.ServerID)
 	})
 	if len(demotable) == 0 {
-		return step{why: fmt.Sprintf("the cluster has %d voters, which is one too many, but demoting one would lose quorum", len(voters))}
+		return Step{Why: fmt.Sprintf("the cluster has %d voters, which is one too many, but demoting one would lose quorum", len(voters))}
 	}
 	slices.Reverse(demotable) // the highest id, if all else is equal
-	s := slices.MinFunc(demotable, func(a, b serverStatus) int {
+	s := slices.MinFunc(demotable, func(a, b Server) int {
 		return cmp.Or(
 			compareBool(b.losesVote(), a.losesVote()),
-			compareBool(a.alive && !a.losesVote(), b.alive && !b.losesVote()),
+			compareBool(a.Alive && !a.losesVote(), b.Alive && !b.losesVote()),
 			compareBool(l.hasTwin(b), l.hasTwin(a)),
 			voters.without(a).compareSpread(voters.without(b)),
-			compareBool(a.leader, b.leader),
-			compareBool(a.preferred, b.preferred))
+			compareBool(a.Leader, b.Leader),
+			compareBool(a.Preferred, b.Preferred))
 	})
 	if s.losesVote() {
-		return step{demote, s.serverID, "the node " + s.whyReplaced()}
+		return Step{Demote, s.ServerID, "the node " + s.whyReplaced()}
 	}
-	return step{demote, s.serverID, "the cluster keeps an odd number of voters, spread across regions"}
+	return Step{Demote, s.ServerID, "the cluster keeps an odd number of voters, spread across regions"}
 }
 
 // replaceAcrossRegions is like replaceVoters, but no replacement adds a vote to a region that would
 // then hold a quorum. demoteSurplus completes the replacement.
-func (l serverList) replaceAcrossRegions() step {
-	voters, ready, wait := l.voterSet(), l.candidates(), step{}
+func (l serverList) replaceAcrossRegions() Step {
+	voters, ready, wait := l.voterSet(), l.candidates(), Step{}
 	if hasSurplus(len(voters)) {
-		return step{}
+		return Step{}
 	}
 	for _, s := range l.votersToReplace() {
-		node, rest := nodeOf(s.serverID), voters.without(s)
-		allowed := slices.DeleteFunc(slices.Clone(ready), func(c serverStatus) bool {
-			return c.region != s.region && rest.with(c).crowdedRegion() == c.region
+		node, rest := NodeOf(s.ServerID), voters.without(s)
+		allowed := slices.DeleteFunc(slices.Clone(ready), func(c Server) bool {
+			return c.Region != s.Region && rest.with(c).crowdedRegion() == c.Region
 		})
 		switch {
 		case len(allowed) > 0:
-			return step{promote, rest.bestAddition(allowed).serverID, fmt.Sprintf("to replace %s, which %s", node, s.whyReplaced())}
-		case !s.failed && quorumWithout(l, s.serverID):
-			return step{demote, s.serverID, "the node " + s.whyReplaced()}
-		case wait.why != "":
-		case !s.failed:
-			wait.why = fmt.Sprintf("%s is configured as a non-voter, but the other voters have no quorum without it", node)
+			return Step{Promote, rest.bestAddition(allowed).ServerID, fmt.Sprintf("to replace %s, which %s", node, s.whyReplaced())}
+		case !s.Failed && QuorumWithout(l, s.ServerID):
+			return Step{Demote, s.ServerID, "the node " + s.whyReplaced()}
+		case wait.Why != "":
+		case !s.Failed:
+			wait.Why = fmt.Sprintf("%s is configured as a non-voter, but the other voters have no quorum without it", node)
 		case len(ready) > 0:
-			wait.why = fmt.Sprintf("%s has failed, but replacing it would give region %s a quorum; if it is lost for good, remove it", node, ready[0].region)
+			wait.Why = fmt.Sprintf("%s has failed, but replacing it would give region %s a quorum; if it is lost for good, remove it", node, ready[0].Region)
 		default:
-			wait.why = fmt.Sprintf("%s has failed, and no node is available to replace it", node)
+			wait.Why = fmt.Sprintf("%s has failed, and no node is available to replace it", node)
 		}
 	}
 	return wait
@@ -112,20 +112,20 @@ func (l serverList) replaceAcrossRegions() step {
 // balanceRegions promotes a node if exchanging it for a voter spreads the votes more evenly, and
 // demoteSurplus completes the exchange. The spread improves each time, so the process terminates.
 // It does nothing unless all voters are alive.
-func (l serverList) balanceRegions() step {
+func (l serverList) balanceRegions() Step {
 	voters, ready := l.voterSet(), l.candidates()
-	isUnsettled := func(s serverStatus) bool { return !s.alive || !s.willing || l.hasTwin(s) }
+	isUnsettled := func(s Server) bool { return !s.Alive || !s.Willing || l.hasTwin(s) }
 	isComplete := len(voters) == minRegions || len(voters) == maxVoters
 	if !isComplete || len(ready) == 0 || slices.ContainsFunc(voters, isUnsettled) {
-		return step{}
+		return Step{}
 	}
-	best, next := voters, step{}
+	best, next := voters, Step{}
 	for _, s := range voters {
 		rest := voters.without(s)
 		candidate := rest.bestAddition(ready)
-		if exchanged := rest.with(candidate); !s.leader && exchanged.compareSpread(best) < 0 {
+		if exchanged := rest.with(candidate); !s.Leader && exchanged.compareSpread(best) < 0 {
 			best = exchanged
-			next = step{promote, candidate.serverID, "to balance voters across regions and zones"}
+			next = Step{Promote, candidate.ServerID, "to balance voters across regions and zones"}
 		}
 	}
 	return next
@@ -134,40 +134,40 @@ func (l serverList) balanceRegions() step {
 // shrinkCrowdedRegion begins to reduce five voters to three, one per region, if no exchange can
 // take the quorum from a region. Any member that is down or behind might allow such an exchange
 // later.
-func (l serverList) shrinkCrowdedRegion() step {
+func (l serverList) shrinkCrowdedRegion() Step {
 	voters := l.voterSet()
 	region := voters.crowdedRegion()
 	if len(voters) != maxVoters || region == "" || len(voters.byRegion()) < minRegions {
-		return step{why: l.missing()}
+		return Step{Why: l.missing()}
 	}
 	for _, s := range l {
-		if !s.alive || !s.caughtUp || l.hasTwin(s) {
-			return step{why: fmt.Sprintf("region %s holds a quorum, but the voters are reduced only once %s is healthy", region, nodeOf(s.serverID))}
+		if !s.Alive || !s.CaughtUp || l.hasTwin(s) {
+			return Step{Why: fmt.Sprintf("region %s holds a quorum, but the voters are reduced only once %s is healthy", region, NodeOf(s.ServerID))}
 		}
 	}
-	crowd := slices.DeleteFunc(slices.Clone(voters), func(s serverStatus) bool { return s.region != region || s.leader })
+	crowd := slices.DeleteFunc(slices.Clone(voters), func(s Server) bool { return s.Region != region || s.Leader })
 	slices.Reverse(crowd) // the highest id, if all else is equal
-	s := slices.MinFunc(crowd, func(a, b serverStatus) int { return compareBool(a.preferred, b.preferred) })
-	return step{demote, s.serverID, fmt.Sprintf("region %s holds a quorum of %d voters", region, maxVoters)}
+	s := slices.MinFunc(crowd, func(a, b Server) int { return compareBool(a.Preferred, b.Preferred) })
+	return Step{Demote, s.ServerID, fmt.Sprintf("region %s holds a quorum of %d voters", region, maxVoters)}
 }
 
 // voterSet is the present or a possible set of voters. Its methods do not modify it.
-type voterSet []serverStatus
+type voterSet []Server
 
 func (l serverList) voterSet() voterSet {
-	return slices.DeleteFunc(voterSet(slices.Clone(l)), func(s serverStatus) bool { return !s.voter })
+	return slices.DeleteFunc(voterSet(slices.Clone(l)), func(s Server) bool { return !s.Voter })
 }
 
-func (v voterSet) with(s serverStatus) voterSet { return append(slices.Clone(v), s) }
+func (v voterSet) with(s Server) voterSet { return append(slices.Clone(v), s) }
 
-func (v voterSet) without(s serverStatus) voterSet {
-	return slices.DeleteFunc(slices.Clone(v), func(o serverStatus) bool { return o.serverID == s.serverID })
+func (v voterSet) without(s Server) voterSet {
+	return slices.DeleteFunc(slices.Clone(v), func(o Server) bool { return o.ServerID == s.ServerID })
 }
 
 func (v voterSet) byRegion() map[string]int {
 	votes := map[string]int{}
 	for _, s := range v {
-		votes[s.region]++
+		votes[s.Region]++
 	}
 	return votes
 }
@@ -186,11 +186,11 @@ func (v voterSet) crowdedRegion() string {
 func (v voterSet) neighbors() (inRegion, inZone int) {
 	for i, a := range v {
 		for _, b := range v[:i] {
-			if a.region != b.region {
+			if a.Region != b.Region {
 				continue
 			}
 			inRegion++
-			if a.zone == b.zone {
+			if a.Zone == b.Zone {
 				inZone++
 			}
 		}
@@ -208,8 +208,8 @@ func (v voterSet) compareSpread(other voterSet) int {
 
 // bestAddition returns the candidate that spreads the votes most evenly. There must be at least
 // one.
-func (v voterSet) bestAddition(candidates []serverStatus) serverStatus {
-	return slices.MinFunc(candidates, func(a, b serverStatus) int {
-		return cmp.Or(v.with(a).compareSpread(v.with(b)), compareBool(b.preferred, a.preferred))
+func (v voterSet) bestAddition(candidates []Server) Server {
+	return slices.MinFunc(candidates, func(a, b Server) int {
+		return cmp.Or(v.with(a).compareSpread(v.with(b)), compareBool(b.Preferred, a.Preferred))
 	})
 }

@@ -1,4 +1,4 @@
-package cluster
+package placement
 
 import (
 	"crypto/sha256"
@@ -13,23 +13,23 @@ import (
 
 // inRegions is like statusesOf, but the first letter of a zone is its region. The mark * is for a
 // preferred leader.
-func inRegions(s string) []serverStatus {
+func inRegions(s string) []Server {
 	servers := statusesOf(s)
 	for i, server := range servers {
-		servers[i].preferred = strings.Contains(server.zone, "*")
-		servers[i].zone = strings.Trim(server.zone, "*")
-		servers[i].region = servers[i].zone[:min(1, len(servers[i].zone))]
-		servers[i].willing = server.willing && server.alive
+		servers[i].Preferred = strings.Contains(server.Zone, "*")
+		servers[i].Zone = strings.Trim(server.Zone, "*")
+		servers[i].Region = servers[i].Zone[:min(1, len(servers[i].Zone))]
+		servers[i].Willing = server.Willing && server.Alive
 	}
 	return servers
 }
 
 // atRest applies all steps of the plan.
-func atRest(t *testing.T, servers []serverStatus) []serverStatus {
+func atRest(t *testing.T, servers []Server) []Server {
 	t.Helper()
 	steps := 0
-	for s := plan(servers); s.change != nothing; s = plan(servers) {
-		if steps++; steps > 30 || !quorumWithout(after(servers, s)) {
+	for s := Plan(servers); s.Change != Nothing; s = Plan(servers) {
+		if steps++; steps > 30 || !QuorumWithout(after(servers, s)) {
 			t.Fatalf("step %d is %q: %+v", steps, s.String(), servers)
 		}
 		servers = after(servers, s)
@@ -38,11 +38,11 @@ func atRest(t *testing.T, servers []serverStatus) []serverStatus {
 }
 
 // voterZones returns the sorted zones of the voters.
-func voterZones(servers []serverStatus) string {
+func voterZones(servers []Server) string {
 	var zones []string
 	for _, s := range servers {
-		if s.voter {
-			zones = append(zones, s.zone)
+		if s.Voter {
+			zones = append(zones, s.Zone)
 		}
 	}
 	slices.Sort(zones)
@@ -80,9 +80,9 @@ func TestPlanAcrossRegions(t *testing.T) {
 		{"La Va Vb Vb- Vc Na", "a b c", ""},
 	} {
 		servers := atRest(t, inRegions(c.servers))
-		due := plan(servers)
-		if got := strings.TrimSpace(voterZones(servers)); got != c.voters || !strings.Contains(due.why, c.why) {
-			t.Errorf("%s: the voters are %q, and the plan is %q", c.servers, got, due.why)
+		due := Plan(servers)
+		if got := strings.TrimSpace(voterZones(servers)); got != c.voters || !strings.Contains(due.Why, c.why) {
+			t.Errorf("%s: the voters are %q, and the plan is %q", c.servers, got, due.Why)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func TestPlanAcrossRegions(t *testing.T) {
 func TestPreferredLeadersGetVotesAmongEquals(t *testing.T) {
 	for _, layout := range []string{"Lb Vc Na Na*", "Lb Vc Va Va*", "Lb Vc Va Va Va*", "L V N N*", "L V V V*"} {
 		servers := atRest(t, inRegions(layout))
-		if !servers[len(servers)-1].voter {
+		if !servers[len(servers)-1].Voter {
 			t.Errorf("%s: %+v", layout, servers)
 		}
 	}
@@ -103,20 +103,20 @@ func TestPlanWithoutRegionsIsUnchanged(t *testing.T) {
 	for seed := range uint64(3000) {
 		servers := randomStatuses(rand.New(rand.NewPCG(seed, 4)))
 		for {
-			s := plan(servers)
-			fmt.Fprintln(digest, s.change, s.id, s.why)
+			s := Plan(servers)
+			fmt.Fprintln(digest, s.Change, s.ServerID, s.Why)
 			// Neither two regions nor a voter without one make a difference.
 			two, partial := slices.Clone(servers), slices.Clone(servers)
 			for i, server := range servers {
-				two[i].region = fmt.Sprint(i % 2)
-				if !server.leader {
-					partial[i].region = fmt.Sprint(i % 3)
+				two[i].Region = fmt.Sprint(i % 2)
+				if !server.Leader {
+					partial[i].Region = fmt.Sprint(i % 3)
 				}
 			}
-			if plan(two) != s || plan(partial) != s {
+			if Plan(two) != s || Plan(partial) != s {
 				t.Fatalf("regions change %q: %+v", s.String(), servers)
 			}
-			if s.change == nothing {
+			if s.Change == Nothing {
 				break
 			}
 			servers = after(servers, s)
@@ -137,12 +137,12 @@ func TestPlanAcrossRegionsComesToRest(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 5))
 		servers := randomStatuses(rng)
 		for i := range servers {
-			servers[i].region = randomRegion(rng)
-			servers[i].preferred = rng.IntN(4) == 0
+			servers[i].Region = randomRegion(rng)
+			servers[i].Preferred = rng.IntN(4) == 0
 		}
-		s := plan(servers)
+		s := Plan(servers)
 		rng.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
-		if other := plan(servers); other != s {
+		if other := Plan(servers); other != s {
 			t.Fatalf("%v in one order, %v in another: %+v", s, other, servers)
 		}
 		servers = atRest(t, servers)
@@ -171,12 +171,12 @@ func wantedVoters(regions []string) int {
 }
 
 // requireSpread checks the number of voters, and that no region has a quorum of them.
-func requireSpread(t *testing.T, when string, servers []serverStatus, want int) {
+func requireSpread(t *testing.T, when string, servers []Server, want int) {
 	t.Helper()
 	votes, total := map[string]int{}, 0
 	for _, s := range servers {
-		if s.voter {
-			votes[s.region]++
+		if s.Voter {
+			votes[s.Region]++
 			total++
 		}
 	}
@@ -191,14 +191,14 @@ func TestOutagesKeepTheVotersSpread(t *testing.T) {
 	for seed := range short.Count(uint64(3000)) {
 		rng := rand.New(rand.NewPCG(seed, 6))
 		var (
-			servers []serverStatus
+			servers []Server
 			regions []string
 		)
 		for i := range 3 + rng.IntN(8) {
 			regions = append(regions, randomRegion(rng))
-			servers = append(servers, serverStatus{
-				serverID: fmt.Sprintf("n%d/1", i), region: regions[i], zone: fmt.Sprint(rng.IntN(3)),
-				voter: i == 0 || i < 7 && rng.IntN(2) == 0, leader: i == 0, alive: true, willing: true, caughtUp: true,
+			servers = append(servers, Server{
+				ServerID: fmt.Sprintf("n%d/1", i), Region: regions[i], Zone: fmt.Sprint(rng.IntN(3)),
+				Voter: i == 0 || i < 7 && rng.IntN(2) == 0, Leader: i == 0, Alive: true, Willing: true, CaughtUp: true,
 			})
 		}
 		want := wantedVoters(regions)
@@ -210,11 +210,11 @@ func TestOutagesKeepTheVotersSpread(t *testing.T) {
 		for range 5 {
 			next, lost := slices.Clone(servers), randomRegion(rng)
 			for i, s := range next {
-				up := s.leader || s.region != lost && rng.IntN(6) > 0
-				next[i].alive, next[i].willing, next[i].caughtUp = up, up, up
-				next[i].gone, next[i].failed = !up, !up && rng.IntN(4) > 0
+				up := s.Leader || s.Region != lost && rng.IntN(6) > 0
+				next[i].Alive, next[i].Willing, next[i].CaughtUp = up, up, up
+				next[i].Gone, next[i].Failed = !up, !up && rng.IntN(4) > 0
 			}
-			if quorumWithout(next) {
+			if QuorumWithout(next) {
 				servers = atRest(t, next)
 				requireSpread(t, "in an outage", servers, want)
 			}
