@@ -27,7 +27,10 @@ import (
 // must serve the same configuration to its own Envoy.
 func TestBackupRestoreSeed(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3, local.TestDatabase(t))
+	c := newCluster(t, 3, local.TestDatabase(t))
+	c.shortenCheckPeriod()
+	c.start()
+	agree := c.watchStates()
 	before, after := startUpstream(t, "before"), startUpstream(t, "after")
 	ports := freePorts(t, 1)
 	c.ecpctl(0, fleetYAML(t, ports[0], before), "apply", "-f", "-", "--fleet", "edge")
@@ -50,6 +53,7 @@ func TestBackupRestoreSeed(t *testing.T) {
 	if !regexp.MustCompile(`revision 2.*\n.*state_restored.*\n.*revision 2`).MatchString(changes) {
 		t.Errorf("the report lacks the restore between the repeated revisions:\n%s", changes)
 	}
+	agree()
 
 	green := startSeeded(t, file, b.Cluster, c.database) // with the same archive
 	var cluster struct{ ID, Epoch string }

@@ -308,6 +308,7 @@ func TestConsoleOverviewOfOneFleet(t *testing.T) {
 	b.shows(".checkup details", "^1 note . note edge, mesh: no proxy sends metrics NotChecked ecpctl sites copy$")
 	b.press("Cluster")
 	b.shows("h1", "^Cluster$")
+	b.sees("not compared") // a single node
 
 	b.does("respond as an older node", `(() => {
 		const real = fetch;

@@ -84,6 +84,7 @@ func (n *joinedNode) start() {
 	n.process, err = launch.Start(launch.Command{
 		Path: filepath.Join(bin, "envoy-control-plane"), Log: n.log,
 		Args: []string{"serve", "--config", filepath.Join(n.dir, "config.yaml"), "--log-level", "debug"},
+		Env:  []string{shortCheckPeriod},
 	})
 	n.must("", err)
 }

@@ -66,6 +66,14 @@ func (c *lostQuorum) ecpctl(n *joinedNode, args ...string) (string, error) {
 	return runProgram(c.t, c.env, "ecpctl", append(args, "--server", "https://"+local.Loopback(n.ports[0]))...)
 }
 
+func (c *lostQuorum) reader(n *joinedNode) clusterReader {
+	return func() (status wire.Cluster, err error) {
+		out, err := c.ecpctl(n, "cluster", "-o", "json", "--timeout", "3s")
+		err = errors.Join(err, json.Unmarshal([]byte(out), &status))
+		return status, err
+	}
+}
+
 func (c *lostQuorum) awaitVoters(n *joinedNode, want int) {
 	c.t.Helper()
 	testkit.Eventually(c.t, "all nodes are healthy voters", func() error {
@@ -157,6 +165,7 @@ func (c *lostQuorum) streams(n *joinedNode) (sum int, err error) {
 func TestLostNodesReturnAfterARecovery(t *testing.T) {
 	t.Parallel()
 	c := newLostQuorum(t)
+	agree := watchStates(t, c.reader(c.survivor), c.reader(c.lost[0]))
 	c.loseAndRecover()
 	c.survivor.start()
 	c.survivor.waitReady()
@@ -201,6 +210,7 @@ func TestLostNodesReturnAfterARecovery(t *testing.T) {
 	}
 	c.awaitVoters(c.survivor, 3)
 	c.expose(c.lost[1], "joined")
+	agree()
 }
 
 func TestLostNodesLearnOfATrialRecoveryLate(t *testing.T) {

@@ -93,7 +93,9 @@ func upgrade(t *testing.T, from string, withSite bool) {
 		c.options[i].Bin = old
 		c.urls[i] = "http://127.0.0.1:" + strconv.Itoa(c.options[i].Ports.HTTP)
 	}
+	c.shortenCheckPeriod()
 	c.start()
+	agree := c.watchStates()
 
 	var site *upgradedSite
 	if withSite {
@@ -124,6 +126,7 @@ func upgrade(t *testing.T, from string, withSite bool) {
 			c.runs(i, now)
 		}
 		c.same("after the update", before, until)
+		c.watchStates()() // under load
 		if is.Level < fsm.LevelIdentity {
 			c.ecpctl(1, "", "bindings", "put", "ann", "--subject", "ann", "--role", "viewer") // refused until the upgrade is finalised
 		}
@@ -155,6 +158,7 @@ func upgrade(t *testing.T, from string, withSite bool) {
 
 	c.ecpctl(0, "", "restore", backup, "--force", "--yes") // old versions did not sign
 	c.same("after the restore", before, until)
+	agree()
 	if requests, failed := stopLoad(); len(failed) > 0 || requests == 0 {
 		t.Errorf("%d of %d requests failed: %s", len(failed), requests, failed[:min(len(failed), 5)])
 	}

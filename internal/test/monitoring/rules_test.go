@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/org/envoy-control-plane/internal/diagnosis"
 )
 
 const (
@@ -94,13 +96,16 @@ func TestAlertsFireAndStaySilent(t *testing.T) {
 }
 
 // TestEachAlertHasItsRunbook: each alert has a runbook, and each runbook has an
-// alert.
+// alert, or a problem code for which ProblemReported fires.
 func TestEachAlertHasItsRunbook(t *testing.T) {
 	pages := map[string]bool{}
 	for _, file := range glob(t, filepath.Join(runbooks, "*.md")) {
 		pages[strings.TrimSuffix(filepath.Base(file), ".md")] = true
 	}
 	delete(pages, "README")
+	for _, code := range diagnosis.Codes() {
+		delete(pages, string(code))
+	}
 	for _, r := range rules(t) {
 		if r.Alert == "" {
 			continue
