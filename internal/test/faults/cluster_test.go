@@ -84,6 +84,7 @@ func (c *cluster) boot() {
 	if err := c.steady(); err != nil {
 		c.t.Fatal(err)
 	}
+	c.t.Cleanup(c.compareStates)
 }
 
 // mount gives node i a file system, which disappears with the mount namespace.
@@ -110,6 +111,7 @@ func (c *cluster) launch(i int) error {
 		Expect: size, DatabaseURL: c.database.url,
 		// Old revisions give way when the budget is used up, and the test looks for all of them.
 		Args: []string{"--insecure", "--data-dir", c.data(i), "--log-format", "text", "--state-budget", "4096"},
+		Env:  []string{shortCheckPeriod},
 	}
 	o.Args = append(o.Args, c.args[i]...)
 	for j := range c.nodes {
