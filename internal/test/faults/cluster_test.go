@@ -44,6 +44,8 @@ type cluster struct {
 	http     *load.Client // for the test's own requests that it repeats after a timeout
 	patient  *load.Client // for the test's own reads that must succeed at the first attempt
 	kills    int          // leaders killed during their archive work
+	// endsByKill makes stop kill the nodes.
+	endsByKill bool
 }
 
 func startCluster(t *testing.T, dir string, steps *history.Trace) *cluster {
@@ -222,7 +224,7 @@ func (c *cluster) leader() (leader int, err error) {
 	return leader, err
 }
 
-// stop stops all nodes; they must shut down cleanly.
+// stop stops all nodes; unless they are killed, they must shut down cleanly.
 func (c *cluster) stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), 40*time.Second)
 	defer cancel()
@@ -230,7 +232,9 @@ func (c *cluster) stop() {
 		if n == nil {
 			continue
 		}
-		if err := n.Stop(ctx); err != nil {
+		if c.endsByKill {
+			n.Kill()
+		} else if err := n.Stop(ctx); err != nil {
 			c.t.Errorf("stop %s: %v", n.ID, err)
 		}
 	}

@@ -68,8 +68,8 @@ func startRegions(t *testing.T) *regions {
 	t.Cleanup(r.wan.close)
 	r.placeDatabase(0)
 	r.configureNodes()
+	r.endsByKill = true // stopping one after the other takes long here, and other tests cover it
 	r.boot()
-	t.Cleanup(r.killNodes) // stopping one after the other takes long here, and other tests cover it
 	r.change(0)
 	for i := range size {
 		// Both kinds of proxies try the other regions first.
@@ -79,12 +79,6 @@ func startRegions(t *testing.T) *regions {
 	}
 	r.awaitChangeIn(0, 1, 2)
 	return r
-}
-
-func (r *regions) killNodes() {
-	for _, n := range r.nodes {
-		n.Kill()
-	}
 }
 
 // placeDatabase makes the nodes reach Postgres through a host, with its delay and its outages.
