@@ -110,6 +110,15 @@ func (s *Service) member(c *rest.Call, node string) error {
 	return problem.New(wire.CodeNodeNotFound, "the control plane cluster has no node %q", node)
 }
 
+// beginAction precedes a change of the cluster that is no command, and that the leader therefore cannot
+// turn back.
+func (s *Service) beginAction(c *rest.Call, quorum rest.Quorum, object string) error {
+	if err := s.node.ConfirmCaller(c, quorum); err != nil {
+		return err
+	}
+	return c.BeginAction(object)
+}
+
 func (s *Service) transferLeader(c *rest.Call) (*rest.Response, error) {
 	raw, err := c.Body()
 	if err != nil {
@@ -126,7 +135,10 @@ func (s *Service) transferLeader(c *rest.Call) (*rest.Response, error) {
 			return nil, err
 		}
 	}
-	c.Action = fmt.Sprintf("from node %s to %s", s.deps.Cluster.LeaderID(), cmp.Or(to.Node, "any other"))
+	object := fmt.Sprintf("from node %s to %s", s.deps.Cluster.LeaderID(), cmp.Or(to.Node, "any other"))
+	if err := s.beginAction(c, rest.QuorumRequired, object); err != nil {
+		return nil, err
+	}
 	if err := s.deps.Cluster.TransferLeadership(c.Ctx, to.Node); err != nil {
 		return nil, s.node.OutcomeUnknownError(c, err)
 	}
@@ -146,7 +158,9 @@ func (s *Service) removeNode(c *rest.Call) (*rest.Response, error) {
 	if dry {
 		return &rest.Response{Body: out}, nil
 	}
-	c.Action = "node " + node
+	if err := s.beginAction(c, rest.QuorumRequired, "node "+node); err != nil {
+		return nil, err
+	}
 	if err := s.deps.Cluster.RemoveNode(c.Ctx, node); err != nil {
 		return nil, s.node.OutcomeUnknownError(c, err)
 	}
@@ -200,7 +214,9 @@ func (s *Service) setDraining(c *rest.Call, on bool, within time.Duration) (*res
 	if err := s.member(c, c.Param("node")); err != nil {
 		return nil, err
 	}
-	c.Action = "node " + c.Param("node")
+	if err := s.beginAction(c, rest.QuorumOptional, "node "+c.Param("node")); err != nil {
+		return nil, err
+	}
 	if err := s.deps.Cluster.DrainNode(c.Ctx, c.Param("node"), on, within); err != nil {
 		return nil, s.node.OutcomeUnknownError(c, err)
 	}
@@ -215,7 +231,9 @@ func (s *Service) setVoting(c *rest.Call, willing bool) (*rest.Response, error) 
 	if err := s.member(c, c.Param("node")); err != nil {
 		return nil, err
 	}
-	c.Action = "node " + c.Param("node")
+	if err := s.beginAction(c, rest.QuorumOptional, "node "+c.Param("node")); err != nil {
+		return nil, err
+	}
 	if err := s.deps.Cluster.SetVoting(c.Ctx, c.Param("node"), willing); err != nil {
 		return nil, s.node.OutcomeUnknownError(c, err)
 	}
@@ -270,7 +288,10 @@ func (s *Service) putReadOnly(c *rest.Call) (*rest.Response, error) {
 
 func (s *Service) finalizeCluster(c *rest.Call) (*rest.Response, error) {
 	// The leader proposes the command, so its event lacks the caller's address and credential.
-	c.Action = fmt.Sprintf("from feature level %d", s.node.State().FeatureLevel())
+	object := fmt.Sprintf("from feature level %d", s.node.State().FeatureLevel())
+	if err := s.beginAction(c, rest.QuorumRequired, object); err != nil {
+		return nil, err
+	}
 	r, err := s.deps.Cluster.Finalize(c.Ctx, c.Principal.Shown())
 	if err == nil {
 		err = fsm.ResultError(r)

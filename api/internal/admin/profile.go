@@ -50,7 +50,9 @@ func (s *Service) getProfile(c *rest.Call) (*rest.Response, error) {
 		if err := s.recordProfile(c, &profile, kind, length); err != nil {
 			return nil, err
 		}
-		c.Action = kind + " profile of node " + node
+		if err := c.BeginAction(kind + " profile of node " + node); err != nil {
+			return nil, err
+		}
 		header.Set("Content-Length", strconv.Itoa(profile.Len()))
 	}
 	header.Set("Content-Type", wire.MediaProfile)

@@ -91,6 +91,9 @@ func (s *Service) getStatus(c *rest.Call, st *fsm.State) (any, error) {
 	}
 	probes := c.Route.Operation == "probeStatus"
 	if probes {
+		if err := s.node.ConfirmCaller(c, rest.QuorumOptional); err != nil {
+			return nil, err
+		}
 		c.Ctx = peerwait.WithRenewable(c.Ctx, livetraffic.PeerSilence)
 	}
 	k.run(c.Ctx, checkupTimeout)

@@ -22,7 +22,7 @@ func (s *Service) revisionOf(c *rest.Call, st *fsm.State, n uint64) (*fsm.Revisi
 	f, err := rest.FleetOf(c, st)
 	if err != nil {
 		if problem.From(err).Code == wire.CodeFleetNotFound {
-			return s.pastRevision(c, n, err)
+			return s.pastRevision(c, st, n, err)
 		}
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func (s *Service) revisionOf(c *rest.Call, st *fsm.State, n uint64) (*fsm.Revisi
 		if n > f.GetRevision() {
 			return nil, err
 		}
-		return s.pastRevision(c, n, err)
+		return s.pastRevision(c, st, n, err)
 	}
 	return r, nil
 }
@@ -169,16 +169,28 @@ func (s *Service) getResource(c *rest.Call, st *fsm.State) (any, error) {
 
 // pastRevision returns a revision that the state no longer holds from the archive. err
 // is the answer without an archive.
-func (s *Service) pastRevision(c *rest.Call, n uint64, err error) (*fsm.Revision, error) {
+func (s *Service) pastRevision(c *rest.Call, st *fsm.State, n uint64, err error) (*fsm.Revision, error) {
 	if s.deps.Archive == nil || n == 0 {
 		return nil, err
 	}
 	r, missing := s.deps.Archive.Revision(c.Ctx, c.Param("tenant"), c.Param("fleet"), n)
 	switch {
+	case missing == nil && s.isBeyondState(c, st, r):
+		return nil, err
 	case missing == nil:
 		return r, nil
 	case fsm.CodeOf(missing) == fsm.CodeRevisionNotFound && problem.From(err).Code == wire.CodeFleetNotFound:
 		return nil, err
 	}
 	return nil, s.node.ArchiveError(c, missing)
+}
+
+// isBeyondState reports whether this node must not show an archived revision, because it is cut off and
+// its state is older.
+func (s *Service) isBeyondState(c *rest.Call, st *fsm.State, r *fsm.Revision) bool {
+	if r.Info.GetAt() <= st.Stamp() {
+		return false
+	}
+	_, isLimited := s.node.ArchiveUntil(c, time.Time{})
+	return isLimited
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/internal/peerwait"
+	"github.com/org/envoy-control-plane/internal/recheck"
 )
 
 // maxQueued is how long a look with MaxPeerWait waits for the previous one, which a hung node may hold up.
@@ -38,8 +39,8 @@ func NewCoalescer[K comparable, V any]() *Coalescer[K, V] {
 	return &Coalescer[K, V]{running: map[lookKey[K]]*look[V]{}, next: map[lookKey[K]]*look[V]{}}
 }
 
-// Do returns the result of a call of ask that started after this call. ctx does not cancel ask,
-// because other requests may share it.
+// Do returns the result of a call of ask that started after this call. Other requests may share ask, so
+// ctx does not cancel it, and it does not depend on the caller's permissions.
 func (c *Coalescer[K, V]) Do(ctx context.Context, question K, ask func(context.Context) V) (out V, err error) {
 	budget := peerwait.From(ctx)
 	key := lookKey[K]{question, budget != nil}
@@ -48,7 +49,8 @@ func (c *Coalescer[K, V]) Do(ctx context.Context, question K, ask func(context.C
 	if l == nil {
 		l = &look[V]{done: make(chan struct{}), budget: budget}
 		c.next[key] = l
-		go c.run(context.WithoutCancel(ctx), key, l, c.running[key], ask)
+		shared := recheck.With(context.WithoutCancel(ctx), nil)
+		go c.run(shared, key, l, c.running[key], ask)
 	}
 	c.mu.Unlock()
 	select {

@@ -113,13 +113,18 @@ func (n *Node) sameEpoch(c *Call) error {
 		"indexes are not comparable across epochs; retry without the old epoch and index", want, c.Epoch)
 }
 
-// ConfirmedState returns a state that includes every write acknowledged before the call.
+// ConfirmedState returns a state that includes every write acknowledged before the call. With the context
+// of a [Call], it fails if the caller has lost a permission in that state.
 func (n *Node) ConfirmedState(ctx context.Context) (*fsm.State, error) {
 	index, err := n.Cluster.ReadIndex(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return n.Cluster.WaitApplied(ctx, index)
+	st, err := n.Cluster.WaitApplied(ctx, index)
+	if err != nil {
+		return nil, err
+	}
+	return st, checkCaller(ctx)
 }
 
 // dependsOnState reports whether an error may be wrong because this node lags.

@@ -18,6 +18,8 @@ type Node struct {
 	RequestLimit time.Duration
 	// Draining is closed when the server begins to stop. Requests that wait must then end.
 	Draining <-chan struct{}
+	// Stale is the function in api.Deps. It may be nil.
+	Stale func() bool
 }
 
 // Cluster is the part of api.Cluster that several subjects use; see there for the methods.
@@ -34,3 +36,6 @@ type Cluster interface {
 
 // State returns the newest state that this node has applied. It may lag behind the leader's.
 func (n *Node) State() *fsm.State { return n.Cluster.State() }
+
+// IsStale reports whether this node knows that it is cut off from the leader, or behind it.
+func (n *Node) IsStale() bool { return n.Stale != nil && n.Stale() }

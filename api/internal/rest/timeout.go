@@ -18,7 +18,7 @@ const writeSlack = 30 * time.Second
 func (c *Call) SetTimeout(limit time.Duration) {
 	ctx, cancel := context.WithTimeout(c.Request.Context(), limit)
 	c.Cancel()
-	c.Ctx, c.cancel = ctx, cancel
+	c.Ctx, c.cancel = c.withCaller(ctx), cancel
 	_ = http.NewResponseController(c.Writer).SetWriteDeadline(time.Now().Add(limit + writeSlack)) // only test writers have no deadlines
 }
 
@@ -26,7 +26,7 @@ func (c *Call) SetTimeout(limit time.Duration) {
 func (c *Call) ClearTimeout() {
 	ctx, cancel := context.WithCancel(c.Request.Context())
 	c.Cancel()
-	c.Ctx, c.cancel = ctx, cancel
+	c.Ctx, c.cancel = c.withCaller(ctx), cancel
 	_ = http.NewResponseController(c.Writer).SetWriteDeadline(time.Time{}) // as in SetTimeout
 }
 

@@ -149,9 +149,6 @@ func (st *Stream) live(ctx context.Context, out sink) error {
 	ping := time.NewTicker(st.server.cfg.PingInterval)
 	defer ping.Stop()
 	for started := false; ; {
-		if err := st.subscriber.Reauthorize(); err != nil {
-			return err
-		}
 		more, caughtUp, err := st.batch(out)
 		if errors.Is(err, errFellBehind) && !started {
 			// The events were pruned just after the stream had found them, which is not the client's fault.
@@ -193,6 +190,9 @@ func errStopping() error {
 func (st *Stream) batch(out sink) (<-chan struct{}, bool, error) {
 	var buffer [liveBatch]*feed.Entry
 	events, index, more, err := st.reader.Next(buffer[:])
+	if err := st.subscriber.Reauthorize(); err != nil { // second, so that its state is at least as new as the events
+		return nil, false, err
+	}
 	if _, behind := errors.AsType[*feed.Gone](err); behind {
 		return nil, false, errFellBehind
 	}
