@@ -30,6 +30,7 @@ import (
 	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/recheck"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/xds/session"
 )
@@ -83,14 +84,16 @@ type fixture struct {
 	address  string
 	meters   meters
 
-	mu        sync.Mutex
-	state     *fsm.State
-	down      bool // Propose fails
-	unknown   int  // how many proposals are applied but return an error
-	proposals int
-	apply     bool // pass new states to the server
-	others    []*Server
-	refusals  []Refusal
+	mu      sync.Mutex
+	state   *fsm.State
+	down    bool // Propose fails
+	unknown int  // how many proposals are applied but return an error
+	// accessIndex is that of the last change of access.
+	accessIndex uint64
+	proposals   int
+	apply       bool // pass new states to the server
+	others      []*Server
+	refusals    []Refusal
 }
 
 // joined returns a stream without a reader.
@@ -249,12 +252,19 @@ func (f *fixture) dialWith(address string, creds credentials.TransportCredential
 }
 
 // Propose implements Proposer.
-func (f *fixture) Propose(_ context.Context, c *fsmpb.Command) (*fsmpb.Result, error) {
+func (f *fixture) Propose(ctx context.Context, c *fsmpb.Command) (*fsmpb.Result, error) {
+	checkedAt, err := recheck.Run(ctx)
+	if err != nil {
+		return nil, err
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.proposals++
 	if f.down {
 		return nil, fsm.Refusal(fsm.CodeNoLeader, "test")
+	}
+	if checkedAt != 0 && checkedAt < f.accessIndex {
+		return nil, fsm.Refusal(fsm.CodeUnavailable, "the leader has turned the command back")
 	}
 	r := f.applyLocked(c)
 	if f.unknown > 0 {
@@ -268,6 +278,9 @@ func (f *fixture) applyLocked(c *fsmpb.Command) *fsmpb.Result {
 	next, results, events := f.state.Apply(f.state.Index()+1, &fsmpb.Entry{
 		Stamp: time.Now().UnixNano(), Commands: []*fsmpb.Command{c},
 	})
+	if next.Access() != f.state.Access() {
+		f.accessIndex = next.Index()
+	}
 	f.state = next
 	if events == nil {
 		events = []*fsmpb.Event{}

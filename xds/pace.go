@@ -22,7 +22,7 @@ type pace struct {
 	spent float64 // part of the burst that is used
 	at    time.Time
 	// delayed are the newest verdicts beyond the limit, by type.
-	delayed map[string]*fsmpb.ProxyReport
+	delayed map[string]*report
 }
 
 // spend uses up one verdict. It returns false if the limit is reached.
@@ -42,7 +42,7 @@ func (r *reporter) admitVerdict(url string, v *fsmpb.ProxyReport, now time.Time)
 	key := proxyKey{v.Tenant, v.Id}
 	p := r.paces[key]
 	if p == nil {
-		p = &pace{at: now, delayed: map[string]*fsmpb.ProxyReport{}}
+		p = &pace{at: now, delayed: map[string]*report{}}
 		r.paces[key] = p
 	}
 	if p.spend(now) {
@@ -50,7 +50,7 @@ func (r *reporter) admitVerdict(url string, v *fsmpb.ProxyReport, now time.Time)
 		return true
 	}
 	if _, ok := p.delayed[url]; ok || len(p.delayed) < session.MaxTypes {
-		p.delayed[url] = v
+		p.delayed[url] = r.newReport(v)
 	}
 	r.metrics.reports.WithLabelValues("paced").Inc()
 	return false
@@ -80,7 +80,7 @@ func (r *reporter) releaseDelayed(now time.Time) {
 				break
 			}
 			delete(p.delayed, url)
-			r.enqueue(v)
+			r.push(v)
 		}
 		if len(p.delayed) == 0 && now.Sub(p.at) > paceBurst*paceInterval {
 			delete(r.paces, key)

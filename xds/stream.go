@@ -297,6 +297,13 @@ func (st *stream) next(now time.Time) *message {
 	d := st.session.Next(st.view.Load(), now)
 	st.tell(now)
 	if d.Frame != nil {
+		// The check follows the choice of the content, so that its state is at least as new. Otherwise, the
+		// secret that replaces a leaked one could overtake the revocation.
+		if err := st.proven.checkRevoked(st.server.access()); err != nil {
+			st.closed = true
+			go st.end(err) // st.mu is held
+			return nil
+		}
 		m := st.server.metrics.of(d.Frame.To.Kind)
 		m.pushes.Inc()
 		m.pushBytes.Add(float64(len(d.Frame.Body)))
