@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
@@ -41,4 +42,24 @@ func TestShortCallPrefersACurrentNode(t *testing.T) {
 	if _, err := c.Sync(soonDue{t.Context()}, agentapi.SyncRequest{}); err != nil || behind.Load() {
 		t.Errorf("the call accepted a node that is behind: %t; error %v", behind.Load(), err)
 	}
+}
+
+// catchingUp is a node that applies what it has missed in the middle of a sync.
+type catchingUp struct{ *node }
+
+func (n catchingUp) Gather(ctx context.Context, q *fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
+	n.locked(func() { n.lagging = nil })
+	return n.node.Gather(ctx, q)
+}
+
+func TestRemovedAgentGetsNothingNewer(t *testing.T) {
+	n := startNode(t)
+	c := n.enrol("edge", "edge-1")
+	old := n.State()
+	n.remove("edge-1")
+	n.locked(func() { n.lagging = old })
+	n.server.deps.Cluster = catchingUp{n}
+
+	_, err := c.Sync(t.Context(), agentapi.SyncRequest{Standby: []string{"new"}})
+	wantCode(t, err, agentapi.CodeNotEnrolled)
 }

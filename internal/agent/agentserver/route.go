@@ -56,6 +56,9 @@ func (s *Server) route(ctx context.Context, r *request) (out *response, release 
 		if release, err = c.local.admit(route.cost); err == nil {
 			out, err = route.handle(s, ctx, c, r)
 		}
+		if r.path != agentapi.PathLeave && !s.isEnrolled(c) { // the handler may have read a newer state
+			err = errNotEnrolled()
+		}
 	default:
 		err = refusal(agentapi.CodeNotFound, "this node does not serve %.10s %.80q", r.method, r.path)
 	}
@@ -75,12 +78,21 @@ func (s *Server) authenticate(ctx context.Context, r *request) (caller, error) {
 			return caller{}, err
 		}
 		if record, ok = st.Access().AgentByKey(r.keyHash); !ok {
-			return caller{}, refusal(agentapi.CodeNotEnrolled, "this machine is not enrolled: it was removed or replaced, "+
-				"or the cluster was restored from an older backup; run `ecp-agent join` with a new token")
+			return caller{}, errNotEnrolled()
 		}
 	}
 	r.tenant, r.fleet, r.by = record.Tenant, record.Fleet, "agent:"+record.Id
 	return caller{Agent: record, state: st, local: s.agentOf(record)}, nil
+}
+
+// isEnrolled reports whether the node's current state still has a caller.
+func (s *Server) isEnrolled(c caller) bool {
+	return s.deps.Cluster.State().Access().Enrolled(c.Tenant, c.Fleet, c.Id, c.Enrolment)
+}
+
+func errNotEnrolled() error {
+	return refusal(agentapi.CodeNotEnrolled, "this machine is not enrolled: it was removed or replaced, "+
+		"or the cluster was restored from an older backup; run `ecp-agent join` with a new token")
 }
 
 // quorumTimeout limits a read or write that needs a quorum, leaving time to send the error.
