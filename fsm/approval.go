@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // Steps are planned from the connected proxies, and one that adds none is skipped. An approval would
@@ -51,7 +52,7 @@ func (t *transition) keepApprovals(r, old *fsmpb.Rollout) {
 // the current proxies. r may be nil. Below LevelExperiments, the result is nil.
 func (s *State) EmptySteps(r *fsmpb.Rollout) (indexes []int) {
 	hasSelector := func(step *fsmpb.StrategyStep) bool { return step.Selector != "" }
-	if s.level < LevelExperiments || !isOpen(r) || !slices.ContainsFunc(r.GetStrategy().GetSteps(), hasSelector) {
+	if s.level < LevelExperiments || !rolloutstate.IsOpen(r) || !slices.ContainsFunc(r.GetStrategy().GetSteps(), hasSelector) {
 		return nil
 	}
 	t := &transition{State: *s}

@@ -4,22 +4,11 @@ import (
 	"slices"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // From LevelExperiments on, held and starting proxies get a fleet's baseline. It is the most proven
 // revision that lacks no delivered protection, so that neither a hold nor a restart opens a site.
-
-// Baseline returns the newest of a fleet's revisions that has delivered a protection to all proxies, or
-// the stable revision if that is newer.
-func Baseline(f *fsmpb.Fleet) uint64 { return baselineOf(f.GetProof()) }
-
-func baselineOf(proof *fsmpb.Proof) uint64 {
-	baseline := max(proof.GetStable(), proof.GetOutdatedBaseline())
-	for _, n := range proof.GetProtected() {
-		baseline = max(baseline, n)
-	}
-	return baseline
-}
 
 // outdateBaseline keeps the baseline in service if an undo, which begins at a revision, is about to
 // remove it from the protected revisions. The undo has not reached all proxies yet, so it cannot take
@@ -27,7 +16,7 @@ func baselineOf(proof *fsmpb.Proof) uint64 {
 func (t *transition) outdateBaseline(proof *fsmpb.Proof, firstUndone uint64) {
 	isRemoved := func(n uint64) bool { return n >= firstUndone }
 	if t.level >= LevelExperiments && slices.ContainsFunc(proof.Protected, isRemoved) {
-		proof.OutdatedBaseline = baselineOf(proof)
+		proof.OutdatedBaseline = rolloutstate.BaselineOf(proof)
 	}
 }
 
@@ -51,7 +40,7 @@ func (t *transition) mayRestoreUndone(f *fsmpb.Fleet, to uint64) bool {
 // because their list is incomplete. proof must be a copy.
 func replaceBaseline(proof *fsmpb.Proof, to, now uint64) {
 	proof.OutdatedBaseline = 0
-	if baselineOf(proof) != to {
+	if rolloutstate.BaselineOf(proof) != to {
 		proof.Protected = withProtected(proof.Protected, now)
 	}
 }

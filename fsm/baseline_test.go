@@ -6,6 +6,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
@@ -116,7 +117,7 @@ func (w protectingWalk) lacks(revision, other uint64) bool {
 func (w protectingWalk) advancing() *fsmpb.Command {
 	r, proof := w.running(), w.fleet().Proof
 	c := verdict("edge", r.GetTo(), r.GetStep(), fsmpb.RolloutVerdict_ADVANCE)
-	if fsm.PhaseOf(r) == "delivering" {
+	if rolloutstate.PhaseOf(r) == rolloutstate.Delivering {
 		verdictOf(c).Protects = w.lacks(r.From, r.To) || proof.OutdatedBaseline > 0 && w.lacks(proof.Stable, r.To)
 	}
 	return c

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // In a fleet with independent changes, a rejection undoes only the suspect, which is the rollout's last
@@ -22,7 +23,7 @@ func mayUndoPartially(f *fsmpb.Fleet, r *fsmpb.Rollout) bool {
 	rollsBack := r.From > 0 && !r.Strategy.GetHold()
 	hasSeveral := f.Revision > r.From+1
 	isJudged := r.State == fsmpb.Rollout_PROGRESSING // the leader does not watch a paused rollout
-	return HasIndependentChanges(f) && rollsBack && hasSeveral && isJudged
+	return rolloutstate.HasIndependentChanges(f) && rollsBack && hasSeveral && isJudged
 }
 
 // planPartialUndo returns the suspect, followed by the revisions that must be undone with it. It returns

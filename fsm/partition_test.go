@@ -8,6 +8,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // located is the connection of a proxy whose ID begins with its region and zone, as in "ap-1".
@@ -71,7 +72,7 @@ func (m *rolling) wantReached(ids ...string) {
 // wantAwaitsMatch checks that the rollout waits for a proxy of the region ap.
 func (m *rolling) wantAwaitsMatch() {
 	m.t.Helper()
-	if r := m.rollout(); fsm.PhaseOf(r) != "blocked" || !strings.Contains(r.Reason, `"region=ap"`) {
+	if r := m.rollout(); rolloutstate.PhaseOf(r) != rolloutstate.Blocked || !strings.Contains(r.Reason, `"region=ap"`) {
 		m.t.Fatalf("the rollout does not wait for its region: %v", r)
 	}
 }
@@ -220,7 +221,7 @@ func TestCanaryIsReplacedWithinTheSteps(t *testing.T) {
 			m.report(located("ap-2", 1))
 			m.reportGone()
 			m.wantReached("ap-1", "ap-2")
-			if r := m.rollout(); fsm.PhaseOf(r) != "delivering" || !slices.Equal(r.Trial.Canaries, []string{"ap-2"}) {
+			if r := m.rollout(); rolloutstate.PhaseOf(r) != rolloutstate.Delivering || !slices.Equal(r.Trial.Canaries, []string{"ap-2"}) {
 				t.Errorf("the new proxy has not taken over: %v", r)
 			}
 		})
@@ -238,7 +239,7 @@ func TestReturnedProxyReplacesACanary(t *testing.T) {
 	m.cutOff("ap-1", "ap-2")
 	m.report(located(other, 2))
 	m.reportGone()
-	if r := m.rollout(); fsm.PhaseOf(r) != "delivering" || r.Trial.Replacement != other {
+	if r := m.rollout(); rolloutstate.PhaseOf(r) != rolloutstate.Delivering || r.Trial.Replacement != other {
 		t.Errorf("%s has not taken over: %v", other, r)
 	}
 }
@@ -251,7 +252,7 @@ func TestEarlierStepSuppliesAReplacement(t *testing.T) {
 	m.cutOff(m.rollout().Trial.Canaries...)
 	m.reportGone()
 	m.wantReached("ap-1", "eu-1")
-	if r := m.rollout(); fsm.PhaseOf(r) != "delivering" {
+	if r := m.rollout(); rolloutstate.PhaseOf(r) != rolloutstate.Delivering {
 		t.Errorf("%v", r)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // A revision is a whole fleet, so any write takes a paused or baking change along. From LevelSpans on, an
@@ -16,17 +17,11 @@ import (
 // An undo and the strategy now respond to a failure, so they end even a kept pause. So does a change that
 // adds a protection, which only the leader can recognize.
 
-// IsPauseKept reports whether a rollout, which may be nil, has a pause that passes on to newer revisions.
-func IsPauseKept(r *fsmpb.Rollout) bool {
-	isPaused := phaseOf(r) == phasePaused || phaseOf(r) == phasePausedBeforeStart
-	return isPaused && r.KeptSince > 0
-}
-
 // controlKeepPause is like controlPause, but the pause passes on to newer revisions. That includes a pause
 // that has already begun, such as the wait for an approval.
 func (t *transition) controlKeepPause(c controlTarget) (*fsmpb.Result, *Error) {
 	r := c.running
-	if !c.open || IsPauseKept(r) {
+	if !c.open || rolloutstate.IsPauseKept(r) {
 		return t.controlPause(c)
 	}
 	r.KeptSince = r.To
@@ -41,7 +36,7 @@ func (t *transition) controlKeepPause(c controlTarget) (*fsmpb.Result, *Error) {
 // inheritsPause reports whether r, the rollout of the next revision, stays paused like the one that it
 // supersedes, which may be nil.
 func inheritsPause(r, superseded *fsmpb.Rollout, next *Revision) bool {
-	return IsPauseKept(superseded) && next.Info.Undo == nil && r.Strategy.GetPreset() != "now"
+	return rolloutstate.IsPauseKept(superseded) && next.Info.Undo == nil && r.Strategy.GetPreset() != "now"
 }
 
 // planWithinPause returns r, which is not stored yet, with steps that give the paused change to no further
@@ -72,7 +67,7 @@ func passPause(r, paused *fsmpb.Rollout) {
 // ended, or an operator has paused again since.
 func (t *transition) endKeptPause(f *fsmpb.Fleet, protecting uint64) bool {
 	r, _ := t.RunningRollout(f)
-	if !IsPauseKept(r) || protecting <= r.KeptSince || protecting > r.To {
+	if !rolloutstate.IsPauseKept(r) || protecting <= r.KeptSince || protecting > r.To {
 		return false
 	}
 	r = proto.CloneOf(r)
@@ -89,7 +84,7 @@ func (t *transition) endKeptPause(f *fsmpb.Fleet, protecting uint64) bool {
 func (t *transition) overrideBy(next *Revision, old *fsmpb.Rollout) *fsmpb.Override {
 	r, _ := t.Rollout(next.Info.Tenant, next.Info.Fleet, next.Info.Revision)
 	staysPaused := r.GetState() == fsmpb.Rollout_PAUSED && !r.Recovers
-	if t.level < LevelSpans || r == nil || IsQueued(r) || staysPaused {
+	if t.level < LevelSpans || r == nil || rolloutstate.IsQueued(r) || staysPaused {
 		return nil
 	}
 	needsApproval := func(s *fsmpb.StrategyStep) bool { return s.GetApproval() }

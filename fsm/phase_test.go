@@ -6,14 +6,15 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 func TestPhaseNames(t *testing.T) {
 	t.Parallel()
 	m := newRolling(t, 3)
-	is := func(revision uint64, want string) {
+	is := func(revision uint64, want rolloutstate.Phase) {
 		t.Helper()
-		if got := fsm.PhaseOf(m.rolloutOf(revision)); got != want {
+		if got := rolloutstate.PhaseOf(m.rolloutOf(revision)); got != want {
 			t.Fatalf("the phase is %q, want %q: %v", got, want, m.rolloutOf(revision))
 		}
 	}
@@ -61,9 +62,9 @@ func TestForbiddenTransitionIsReported(t *testing.T) {
 func TestPhaseTransitions(t *testing.T) {
 	t.Parallel()
 	const minWalks, maxWalks = 300, 10_000
-	unseen := map[[2]string]bool{}
-	for from, to := range fsm.PhaseTransitions {
-		unseen[[2]string{from, to}] = true
+	unseen := map[[2]rolloutstate.Phase]bool{}
+	for from, to := range rolloutstate.Transitions {
+		unseen[[2]rolloutstate.Phase{from, to}] = true
 	}
 	for seed := uint64(0); seed < minWalks || len(unseen) > 0 && seed < maxWalks; seed++ {
 		w := newRolloutWalk(t, seed, fsm.SupportedLevel)
@@ -80,7 +81,7 @@ func TestPhaseTransitions(t *testing.T) {
 				if err := fsm.CheckRolloutTransition(old, r); err != nil {
 					t.Fatalf("seed %d: %v\ncommand: %v\nbefore: %v\nafter: %v", seed, err, c, old, r)
 				}
-				delete(unseen, [2]string{fsm.PhaseOf(old), fsm.PhaseOf(r)})
+				delete(unseen, [2]rolloutstate.Phase{rolloutstate.PhaseOf(old), rolloutstate.PhaseOf(r)})
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // The leader only reports which canaries are overdue. What follows from that is decided here:
@@ -284,17 +285,9 @@ func (t *transition) successor(f *fsmpb.Fleet, r *fsmpb.Rollout, id string) succ
 			trueLast(len(a.Rejections) > 0, len(b.Rejections) > 0),
 			trueLast(a.lastChoice, b.lastChoice),
 			trueLast(sameZone(a), sameZone(b)),
-			cmp.Compare(connectedAt(b.Proxy), connectedAt(a.Proxy)))
+			cmp.Compare(rolloutstate.ConnectedAt(b.Proxy), rolloutstate.ConnectedAt(a.Proxy)))
 	})
 	return successor{
 		id: c.Id, available: true, equivalent: sameBuild(c), member: sameBuild(c) && inTrial(c), last: isLastOutside(step, fleet, c.Id),
 	}
-}
-
-// connectedAt returns the log time at which a proxy's newest stream began.
-func connectedAt(p *fsmpb.Proxy) (at int64) {
-	for _, s := range p.Streams {
-		at = max(at, s.Since)
-	}
-	return at
 }

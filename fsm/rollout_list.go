@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // At twenty writes a second, a fleet has up to 2,400 rollouts that are not stable. A write must not cost more
@@ -76,7 +77,7 @@ func (s *State) HeldRollout(tenant, fleet string) *fsmpb.Rollout {
 func (s *State) insertRollout(r *fsmpb.Rollout) {
 	k := revisionKey(r.Tenant, r.Fleet, r.To)
 	s.rollouts = s.rollouts.Insert(k, r)
-	if isHeld(r) {
+	if rolloutstate.IsHalted(r) {
 		s.holdIndex = s.holdIndex.Insert(k, r.To)
 	} else if s.holdIndex.Len() > 0 {
 		s.holdIndex = s.holdIndex.Delete(k)
@@ -162,7 +163,7 @@ func (s *State) rolloutLimit(f *fsmpb.Fleet, r *fsmpb.Rollout) int {
 // dropRollout deletes a rollout, unless it still determines which revision proxies have, or which
 // one is stable.
 func (t *transition) dropRollout(r *fsmpb.Rollout) {
-	if last, _ := t.Rollout(r.Tenant, r.Fleet, 0); last.GetBehind() == r.To || isHeld(r) {
+	if last, _ := t.Rollout(r.Tenant, r.Fleet, 0); last.GetBehind() == r.To || rolloutstate.IsHalted(r) {
 		return
 	}
 	t.budget.free(r.Tenant, Usage{History: t.rolloutBytes(r)})

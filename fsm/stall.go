@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // An Envoy with a stuck thread stays connected, and its agent kills it only after the default bake
@@ -84,7 +85,7 @@ func overtime(r *fsmpb.Rollout, now int64) int64 {
 func (s *State) deliveredAt(f *fsmpb.Fleet, id string, at int64) *fsmpb.Rollout {
 	p, _ := s.Proxy(f.Tenant, id)
 	place := Place(f.Tenant, f.Name, id)
-	if s.delivery(f).IsHeld(id, place, p) && SubjectOf(f.Experiment, id).Since <= at {
+	if s.delivery(f).IsHeld(id, place, p) && rolloutstate.SubjectOf(f.Experiment, id).Since <= at {
 		return nil // it had the baseline, whatever the steps say
 	}
 	rollouts := slices.Collect(s.Rollouts(f.Tenant, f.Name))

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // A change waits while it names a secret that its fleet cannot get. Envoy would put the listener into
@@ -152,7 +153,7 @@ func (t *transition) secretsChanged(tenant string) {
 			continue
 		}
 		r, _ := t.RunningRollout(f)
-		if phaseOf(r) != phaseAwaitingSecret {
+		if rolloutstate.PhaseOf(r) != rolloutstate.AwaitingSecret {
 			continue
 		}
 		if lacks := t.missingSecrets(r, t.effective(r), t.changes(r)); len(lacks) == 0 {
