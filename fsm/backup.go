@@ -174,8 +174,8 @@ func (t *transition) continueFrom(from *State) {
 // copyConfiguration copies the configuration of a backup. The remembered answers belong to
 // it: a client may repeat a write that the restore has undone.
 func (t *transition) copyConfiguration(from *State) {
-	t.tenants, t.fleets, t.revisions, t.held, t.rollouts = from.tenants, from.fleets, from.revisions, from.held, from.rollouts
-	t.holdIndex = from.holdIndex
+	t.tenants, t.fleets, t.revisions, t.retained, t.rollouts = from.tenants, from.fleets, from.revisions, from.retained, from.rollouts
+	t.haltedIndex = from.haltedIndex
 	t.endpoints, t.secrets, t.past, t.answers = from.endpoints, from.secrets, from.past, from.answers
 	t.accounts, t.issuers, t.certificates, t.sources = from.accounts, from.issuers, from.certificates, from.sources
 }

@@ -36,13 +36,13 @@ const (
 
 // Usage is how much memory rows take, in bytes.
 type Usage struct {
-	Content uint64 // resources of current revisions, endpoints, secrets
-	History uint64 // resources that only old revisions have
-	Proxies uint64
-	Answers uint64 // to writes with an idempotency key
-	answers uint64 // their number
-	held    uint64 // the part of History that is retained outside the fleets' histories
-	past    uint64 // the part of History that earlier endpoints and secrets take
+	Content  uint64 // resources of current revisions, endpoints, secrets
+	History  uint64 // resources that only old revisions have
+	Proxies  uint64
+	Answers  uint64 // to writes with an idempotency key
+	answers  uint64 // their number
+	retained uint64 // the part of History that is retained outside the fleets' histories
+	past     uint64 // the part of History that earlier endpoints and secrets take
 
 	bindings, tokens uint64 // their numbers
 }
@@ -50,14 +50,14 @@ type Usage struct {
 func (u Usage) plus(o Usage) Usage {
 	return Usage{
 		u.Content + o.Content, u.History + o.History, u.Proxies + o.Proxies, u.Answers + o.Answers, u.answers + o.answers,
-		u.held + o.held, u.past + o.past, u.bindings + o.bindings, u.tokens + o.tokens,
+		u.retained + o.retained, u.past + o.past, u.bindings + o.bindings, u.tokens + o.tokens,
 	}
 }
 
 func (u Usage) minus(o Usage) Usage {
 	return Usage{
 		u.Content - o.Content, u.History - o.History, u.Proxies - o.Proxies, u.Answers - o.Answers, u.answers - o.answers,
-		u.held - o.held, u.past - o.past, u.bindings - o.bindings, u.tokens - o.tokens,
+		u.retained - o.retained, u.past - o.past, u.bindings - o.bindings, u.tokens - o.tokens,
 	}
 }
 
@@ -173,10 +173,10 @@ func (t *transition) replaceRow(tenant string, old, now uint64) {
 }
 
 // contentLoad returns what counts against the bound of content: also the history above its own bound, such as the
-// newest rollouts of very many fleets, which cannot make room. Held revisions do not count: they would keep a
-// large fleet from getting smaller. Nor does the past of endpoints and secrets, which always makes room.
+// newest rollouts of very many fleets, which cannot make room. Retained revisions do not count: they would keep
+// a large fleet from getting smaller. Nor does the past of endpoints and secrets, which always makes room.
 func contentLoad(u Usage, history uint64) uint64 {
-	return u.Content + max(u.History-u.held-u.past, history) - history
+	return u.Content + max(u.History-u.retained-u.past, history) - history
 }
 
 // refuseGrowth refuses a command that has made a tenant's configuration larger than the tenant's bound, or that
@@ -299,8 +299,8 @@ func (s *State) fleetUsage(f *fsmpb.Fleet) Usage {
 	if now, ok := s.Revision(f.Tenant, f.Name, 0); ok {
 		u.Content += s.counted(now.size)
 	}
-	for r := range values(s.held, prefix(f.Tenant, f.Name), "") {
-		u.History, u.held = u.History+s.counted(r.size), u.held+s.counted(r.size)
+	for r := range values(s.retained, prefix(f.Tenant, f.Name), "") {
+		u.History, u.retained = u.History+s.counted(r.size), u.retained+s.counted(r.size)
 	}
 	for r := range values(s.rollouts, prefix(f.Tenant, f.Name), "") {
 		u.History += s.rolloutBytes(r)

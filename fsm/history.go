@@ -56,13 +56,13 @@ func (t *transition) trimCluster(bound uint64) {
 	}
 }
 
-// historyLoad returns what counts against the allowance for history. Held revisions are accounted at their
-// full size, so a few of a large fleet would otherwise evict everything else.
+// historyLoad returns what counts against the allowance for history. Retained revisions are accounted at
+// their full size, so a few of a large fleet would otherwise evict everything else.
 func (t *transition) historyLoad(u Usage) uint64 {
 	if t.level < LevelRetention {
 		return u.History
 	}
-	return u.History - u.held
+	return u.History - u.retained
 }
 
 // orBefore returns the bound for something that makes room by itself. What was stored when the level rose
@@ -154,8 +154,8 @@ func (t *transition) forgetOldest(tenant, fleet string) bool {
 	}
 	t.budget.free(tenant, Usage{History: t.counted(next.replaced.minus(oldest.replaced))})
 	f, _ := t.Fleet(tenant, fleet)
-	if slices.Contains(t.retained(f), oldest.Info.Revision) {
-		t.hold(oldest)
+	if slices.Contains(t.revisionsToRetain(f), oldest.Info.Revision) {
+		t.retain(oldest)
 	}
 	was := t.history(tenant, fleet)
 	t.revisions = t.revisions.Delete(revisionKey(tenant, fleet, oldest.Info.Revision))

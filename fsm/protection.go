@@ -127,6 +127,6 @@ func (t *transition) putReview(f *fsmpb.Fleet, review *fsmpb.RollbackReview) *fs
 		row.Review = nil
 	}
 	t.fleets = t.fleets.Insert(key(f.Tenant, f.Name), row)
-	t.releaseHeld(row)
+	t.pruneRetained(row)
 	return row
 }

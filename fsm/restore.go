@@ -328,7 +328,7 @@ func (b *builder) revision(r *fsmpb.RevisionRecord) error {
 		last.replaced, last.size = b.last.replaced.plus(history), b.last.size.minus(old).plus(now)
 	}
 	if r.Held {
-		b.s.held = b.s.held.Insert(revisionKey(info.Tenant, info.Fleet, info.Revision), last)
+		b.s.retained = b.s.retained.Insert(revisionKey(info.Tenant, info.Fleet, info.Revision), last)
 		return nil
 	}
 	b.last = last

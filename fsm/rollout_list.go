@@ -61,10 +61,10 @@ func (s *State) Rollouts(tenant, fleet string) iter.Seq[*fsmpb.Rollout] {
 	}
 }
 
-// HeldRollout returns a fleet's oldest rollout that has reached all proxies, broken a site, and
-// paused instead of rolling back, or nil. No revision after its last good one becomes stable.
+// HeldRollout returns a fleet's oldest halted rollout, or nil. It has reached all proxies, broken a site,
+// and paused instead of rolling back. No revision after its last good one becomes stable.
 func (s *State) HeldRollout(tenant, fleet string) *fsmpb.Rollout {
-	to, ok := first(s.holdIndex, prefix(tenant, fleet))
+	to, ok := first(s.haltedIndex, prefix(tenant, fleet))
 	if !ok {
 		return nil
 	}
@@ -72,15 +72,15 @@ func (s *State) HeldRollout(tenant, fleet string) *fsmpb.Rollout {
 	return r
 }
 
-// insertRollout stores a rollout, and keeps the index of held ones up to date. A held one is never deleted,
-// except with its fleet.
+// insertRollout stores a rollout, and keeps the index of halted ones up to date. A halted one is never
+// deleted, except with its fleet.
 func (s *State) insertRollout(r *fsmpb.Rollout) {
 	k := revisionKey(r.Tenant, r.Fleet, r.To)
 	s.rollouts = s.rollouts.Insert(k, r)
 	if rolloutstate.IsHalted(r) {
-		s.holdIndex = s.holdIndex.Insert(k, r.To)
-	} else if s.holdIndex.Len() > 0 {
-		s.holdIndex = s.holdIndex.Delete(k)
+		s.haltedIndex = s.haltedIndex.Insert(k, r.To)
+	} else if s.haltedIndex.Len() > 0 {
+		s.haltedIndex = s.haltedIndex.Delete(k)
 	}
 }
 

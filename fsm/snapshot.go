@@ -155,7 +155,7 @@ func (s *State) writeRevisions(w *recordWriter, f *fsmpb.Fleet) {
 		}
 		return numbers
 	}
-	for r := range values(s.held, prefix(f.Tenant, f.Name), "") {
+	for r := range values(s.retained, prefix(f.Tenant, f.Name), "") {
 		w.put(&fsmpb.Record{Record: &fsmpb.Record_Revision{Revision: &fsmpb.RevisionRecord{Revision: r.Info, Whole: true, Held: true, Resources: all(r)}}})
 	}
 	whole := true

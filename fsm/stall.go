@@ -15,10 +15,10 @@ import (
 // time. From LevelSites on, a reported stall therefore extends the bake, and the kill ends it.
 
 const (
-	// stallHold is how long a report prevents stability. It allows for a missed sync, and expires
+	// stallDelay is how long a report prevents stability. It allows for a missed sync, and expires
 	// so that a lost agent cannot block a fleet.
-	stallHold = int64(90 * time.Second)
-	// minStall is the shortest stall that counts, and the least extension of a hold. It limits the
+	stallDelay = int64(90 * time.Second)
+	// minStall is the shortest stall that counts, and the least extension of a delay. It limits the
 	// writes that a fleet's agents can cause.
 	minStall = int64(10 * time.Second)
 	// maxStall is the age at which a stall counts as a kill, since agents can keep hung Envoys.
@@ -34,7 +34,7 @@ type stallEffect int
 const (
 	stallIgnored stallEffect = iota
 	stallChronic
-	stallHolds
+	stallDelays
 	stallFails
 )
 
@@ -58,15 +58,15 @@ func (s *State) judgeStall(agent *fsmpb.Agent, c *fsmpb.RecordCrash, now int64) 
 		return stallIgnored, 0
 	}
 	switch r := s.deliveredAt(f, agent.Id, since); {
-	case r.GetState() == fsmpb.Rollout_DEGRADED, s.HeldRollout(f.Tenant, f.Name) != nil: // an operator decides about a hold
+	case r.GetState() == fsmpb.Rollout_DEGRADED, s.HeldRollout(f.Tenant, f.Name) != nil: // an operator decides about a halt
 	case r == nil || agent.StalledAt > 0 && since-agent.StalledAt < chronicWindow:
 		if since-agent.StalledAt >= chronicRefresh {
 			return stallChronic, 0
 		}
 	case c.StallKilled || now-since >= maxStall || proof.StalledUntil > now && overtime(r, now) >= maxStall:
 		return stallFails, r.To
-	case now+stallHold-proof.StalledUntil >= minStall:
-		return stallHolds, r.To
+	case now+stallDelay-proof.StalledUntil >= minStall:
+		return stallDelays, r.To
 	}
 	return stallIgnored, 0
 }
@@ -120,17 +120,17 @@ func (t *transition) recordStall(agent *fsmpb.Agent, c *fsmpb.RecordCrash) *fsmp
 		marked := proto.CloneOf(agent)
 		marked.StalledAt = c.StalledSince
 		t.replaceAgent(agent, marked)
-	case stallHolds:
-		t.holdForStall(f, fmt.Sprintf("the bake time was extended because proxy %q stalled with revision %d", agent.Id, revision))
+	case stallDelays:
+		t.extendBakeForStall(f, fmt.Sprintf("the bake time was extended because proxy %q stalled with revision %d", agent.Id, revision))
 	case stallFails:
 		t.failForStall(f, revision, fmt.Sprintf("proxy %q hung after it received revision %d", agent.Id, revision))
 	}
 	return &fsmpb.Result{}
 }
 
-func (t *transition) holdForStall(f *fsmpb.Fleet, why string) {
+func (t *transition) extendBakeForStall(f *fsmpb.Fleet, why string) {
 	proof := proto.CloneOf(f.Proof)
-	proof.StalledUntil = t.stamp + stallHold
+	proof.StalledUntil = t.stamp + stallDelay
 	t.putProof(f, proof)
 	for r := range t.Rollouts(f.Tenant, f.Name) {
 		if r.State == fsmpb.Rollout_PROGRESSING && r.EndedAt == 0 && r.Reason == "" {
@@ -148,7 +148,7 @@ func (t *transition) failForStall(f *fsmpb.Fleet, revision uint64, why string) {
 	mayBeFixed := revision < t.newestStarted(f) && proof.StallKilledAt == 0
 	proof.StallKilledAt = t.stamp
 	if mayBeFixed {
-		proof.Baking, proof.BakingSince, proof.StalledUntil = 0, 0, t.stamp+stallHold
+		proof.Baking, proof.BakingSince, proof.StalledUntil = 0, 0, t.stamp+stallDelay
 		if proof.Spread == f.Revision {
 			proof.Baking, proof.BakingSince = proof.Spread, t.stamp
 		}

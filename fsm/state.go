@@ -23,19 +23,19 @@ type State struct {
 	levelIndex uint64
 	identity   *fsmpb.Identity
 
-	tenants   *table[*fsmpb.Tenant]    // name
-	fleets    *table[*fsmpb.Fleet]     // tenant, name
-	revisions *table[*Revision]        // tenant, fleet, number
-	held      *table[*Revision]        // the same; retained, but no longer in the history
-	rollouts  *table[*fsmpb.Rollout]   // tenant, fleet, revision
-	holdIndex *table[uint64]           // the revisions of the held rollouts, under the same keys
-	endpoints *table[*fsmpb.Endpoints] // tenant, service
-	secrets   *table[*fsmpb.Secret]    // tenant, name
-	proxies   *table[*fsmpb.Proxy]     // tenant, id
-	byFleet   *table[*fsmpb.Proxy]     // tenant, fleet, id
-	nodes     *table[*fsmpb.NodeStart] // node
-	access    *Access
-	past      past
+	tenants     *table[*fsmpb.Tenant]    // name
+	fleets      *table[*fsmpb.Fleet]     // tenant, name
+	revisions   *table[*Revision]        // tenant, fleet, number
+	retained    *table[*Revision]        // the same; retained, but no longer in the history
+	rollouts    *table[*fsmpb.Rollout]   // tenant, fleet, revision
+	haltedIndex *table[uint64]           // the revisions of the halted rollouts, under the same keys
+	endpoints   *table[*fsmpb.Endpoints] // tenant, service
+	secrets     *table[*fsmpb.Secret]    // tenant, name
+	proxies     *table[*fsmpb.Proxy]     // tenant, id
+	byFleet     *table[*fsmpb.Proxy]     // tenant, fleet, id
+	nodes       *table[*fsmpb.NodeStart] // node
+	access      *Access
+	past        past
 
 	// evictedCertificateSeenAt is all that remains of evicted proxy records.
 	evictedCertificateSeenAt int64
@@ -69,25 +69,25 @@ func New() *State {
 // blank returns a state without any row.
 func blank() *State {
 	return &State{
-		level:     BaseLevel,
-		tenants:   newTable[*fsmpb.Tenant](),
-		fleets:    newTable[*fsmpb.Fleet](),
-		revisions: newTable[*Revision](),
-		held:      newTable[*Revision](),
-		rollouts:  newTable[*fsmpb.Rollout](),
-		holdIndex: newTable[uint64](),
-		endpoints: newTable[*fsmpb.Endpoints](),
-		secrets:   newTable[*fsmpb.Secret](),
-		proxies:   newTable[*fsmpb.Proxy](),
-		byFleet:   newTable[*fsmpb.Proxy](),
-		nodes:     newTable[*fsmpb.NodeStart](),
-		access:    newAccess(),
-		past:      newPast(),
-		accounts:  newTable[*fsmpb.Account](),
-		issuers:   newTable[*fsmpb.Issuer](),
-		sources:   newTable[*fsmpb.Source](),
-		outbox:    newOutbox(),
-		answers:   newAnswers(),
+		level:       BaseLevel,
+		tenants:     newTable[*fsmpb.Tenant](),
+		fleets:      newTable[*fsmpb.Fleet](),
+		revisions:   newTable[*Revision](),
+		retained:    newTable[*Revision](),
+		rollouts:    newTable[*fsmpb.Rollout](),
+		haltedIndex: newTable[uint64](),
+		endpoints:   newTable[*fsmpb.Endpoints](),
+		secrets:     newTable[*fsmpb.Secret](),
+		proxies:     newTable[*fsmpb.Proxy](),
+		byFleet:     newTable[*fsmpb.Proxy](),
+		nodes:       newTable[*fsmpb.NodeStart](),
+		access:      newAccess(),
+		past:        newPast(),
+		accounts:    newTable[*fsmpb.Account](),
+		issuers:     newTable[*fsmpb.Issuer](),
+		sources:     newTable[*fsmpb.Source](),
+		outbox:      newOutbox(),
+		answers:     newAnswers(),
 
 		certificates: newTable[*fsmpb.ManagedCertificate](),
 		budget:       newBudget(),
@@ -139,7 +139,7 @@ func (s *State) Revision(tenant, fleet string, n uint64) (*Revision, bool) {
 	if r, ok := s.revisions.Get(revisionKey(tenant, fleet, n)); ok {
 		return r, true
 	}
-	return s.held.Get(revisionKey(tenant, fleet, n))
+	return s.retained.Get(revisionKey(tenant, fleet, n))
 }
 
 // Content returns the bytes of a resource in a version. It finds current endpoints, and the Envoy

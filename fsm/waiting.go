@@ -127,7 +127,7 @@ func (t *transition) stopWaiting(f *fsmpb.Fleet, r *fsmpb.Rollout) {
 	}
 	t.setSteps(f, r, before, t.changes(r))
 	t.putRollout(r)
-	t.releaseHeld(f)
+	t.pruneRetained(f)
 	t.emitMoved(r)
 }
 
