@@ -54,15 +54,11 @@ linters:
     depguard:
       rules:
         fsm:
-          files: ["**/fsm/*.go", "!$test"]
+          files: ["**/fsm/*.go", "**/internal/rolloutstate/*.go", "!$test"]
+          list-mode: lax
+          allow: [github.com/org/envoy-control-plane/fsm/, github.com/org/envoy-control-plane/internal/rolloutstate]
           deny:
-            - {pkg: github.com/org/envoy-control-plane/cmd, desc: &core fsm imports no other package of ours}
-            - {pkg: github.com/org/envoy-control-plane/cluster, desc: *core}
-            - {pkg: github.com/org/envoy-control-plane/xds, desc: *core}
-            - {pkg: github.com/org/envoy-control-plane/api, desc: *core}
-            - {pkg: github.com/org/envoy-control-plane/archive, desc: *core}
-            - {pkg: github.com/org/envoy-control-plane/migrations, desc: *core}
-            - {pkg: github.com/org/envoy-control-plane/deploy, desc: *core}
+            - {pkg: github.com/org/envoy-control-plane, desc: fsm imports only internal/rolloutstate of our other packages}
             - {pkg: context, desc: &pure "fsm does no I/O: no clock, randomness, goroutine, log, metric, context"}
             - {pkg: crypto/rand, desc: *pure}
             - {pkg: log, desc: *pure}
@@ -278,7 +274,7 @@ linters:
       - ^\.tools/
     rules:
       # The clock is forbidden to the core, and to what decides and makes what proxies are sent.
-      - path-except: ^(fsm|xds/content|xds/session)/[^/]+\.go$
+      - path-except: ^(fsm|internal/rolloutstate|xds/content|xds/session)/[^/]+\.go$
         linters: [forbidigo]
         text: no clock here
       - path: _test\.go$

@@ -56,6 +56,6 @@
 // change feed. Event sequence numbers have no gaps, either in the cluster or within a tenant
 // (outbox.go).
 //
-// Rollouts, which deliver a revision to the proxies in steps, are explained in rollout.go,
-// Gateway API documents in document.go, and enrolment in agent.go.
+// Rollouts, which deliver a revision to the proxies in steps, are explained in rollout.go and
+// internal/rolloutstate, Gateway API documents in document.go, and enrolment in agent.go.
 package fsm

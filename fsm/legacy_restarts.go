@@ -15,7 +15,7 @@ import (
 // that have not raised their level. They are frozen: the current rules are in
 // cluster/rollout/internal/restarts.
 //
-// At first, restarts counted only against one revision. At LevelSpans, they also count for as long as the
+// Below LevelSpans, restarts count only against one revision. At that level, they also count for as long as the
 // change that they accuse is in the span, so that other jobs' writes cannot disarm the rollback. A crash
 // names no resource, so nothing here asks whether a write is related to it. The lower thresholds stay per
 // revision: across revisions, they would roll back nearly every rolling restart and fix.

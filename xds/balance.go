@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
 
@@ -190,7 +190,7 @@ func (b *balancer) rollingOut(id Identity) bool {
 		return false
 	}
 	r, _ := st.Rollout(id.Tenant, id.Fleet, 0)
-	return r.GetState() == fsmpb.Rollout_PROGRESSING && r.GetFrom() > 0 && r.GetSpreadAt() == 0
+	return rolloutstate.IsProgressing(r) && r.GetFrom() > 0 && !rolloutstate.HasSpread(r)
 }
 
 // errMoved ends a stream so that an Envoy with several nodes in its bootstrap connects to the next one.

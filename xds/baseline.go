@@ -2,7 +2,7 @@ package xds
 
 import (
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/xds/session"
 )
 
@@ -26,7 +26,7 @@ func (h *hub) baselineOf(key fleetKey, revision uint64) *session.Baseline {
 	// is its own baseline.
 	number := revision
 	rollout, ok := state.Rollout(key.tenant, key.fleet, revision)
-	if ok && rollout.State != fsmpb.Rollout_HEALTHY {
+	if ok && rolloutstate.PhaseOf(rollout) != rolloutstate.Stable {
 		number = rollout.From
 	}
 	fleet, _ := state.Fleet(key.tenant, key.fleet)
@@ -58,7 +58,7 @@ func (st *stream) RevisionBeforeCanary(revision uint64) *fsm.Revision {
 		return nil
 	}
 	hasCanaries := r.Steps[0].GetStep().GetProxies() > 0
-	inFirstStep := r.Step == 0 && r.SpreadAt == 0
+	inFirstStep := r.Step == 0 && !rolloutstate.HasSpread(r)
 	if !hasCanaries || !inFirstStep {
 		return nil
 	}

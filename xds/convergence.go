@@ -13,6 +13,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/revision/outcomes"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
@@ -239,7 +240,7 @@ func (h *hub) followRevisions(f *fleet, old *content.View, r *fsm.Revision, now 
 	row, _ := h.state.Fleet(tenant, name)
 	f.convergences.withdraw(row.GetRevision(), func(revision uint64) bool {
 		x, _ := h.state.Rollout(tenant, name, revision)
-		return x.GetState() == fsmpb.Rollout_DEGRADED
+		return rolloutstate.HasFailed(x)
 	}, func(revision, checked uint64) bool {
 		// An outcome costs a lookup for each later revision, and a busy fleet has thousands.
 		return outcomes.MayHaveChanged(h.state, tenant, name, checked) && outcomes.Of(h.state, tenant, name, revision).Withdrawn()

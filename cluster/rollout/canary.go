@@ -7,14 +7,15 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 const (
 	// settleTime is how long a canary's stream must stay open after it has applied listeners or
 	// clusters. Envoy sends the ACK from its main thread, before a worker thread can crash.
 	settleTime = 250 * time.Millisecond
-	// holdTime is how long canaries must stay connected once a proxy has disconnected during the step.
-	holdTime = 5 * time.Second
+	// survivalTime is how long canaries must stay connected once a proxy has disconnected during the step.
+	survivalTime = 5 * time.Second
 	// reconnectTime is how long a canary that its node has dismissed may take to reach another node.
 	reconnectTime = 2 * time.Second
 	// pollEvery is the time between two evaluations while a canary's progress causes no event.
@@ -79,7 +80,7 @@ func (j *judgement) replace(why string) bool {
 // vouches reports whether a canary has run the revision for long enough.
 func (j *judgement) vouches(id string) bool {
 	p := j.proxy(id)
-	return j.connected(p) && j.runs(id) && j.settled(id) && j.held(p)
+	return j.connected(p) && j.runs(id) && j.settled(id) && j.staysConnected(p)
 }
 
 // runs reports whether all of a canary's streams have accepted the revision. Without ADS, they can be
@@ -111,10 +112,10 @@ func (j *judgement) settled(id string) bool {
 	return true
 }
 
-// held checks that a proxy has survived for holdTime, if the revision is under suspicion.
-func (j *judgement) held(p *fsmpb.Proxy) bool {
+// staysConnected checks that a proxy has survived for survivalTime, if the revision is under suspicion.
+func (j *judgement) staysConnected(p *fsmpb.Proxy) bool {
 	trial := j.r.Trial
-	end := time.Unix(0, max(trial.Since, connectedAt(p))).Add(holdTime)
+	end := time.Unix(0, max(trial.Since, rolloutstate.ConnectedAt(p))).Add(survivalTime)
 	return len(trial.Absent) == 0 && trial.Replaced == "" || !j.now.Before(end) || j.wait(end)
 }
 
@@ -125,7 +126,7 @@ func (j *judgement) responseDeadline(p *fsmpb.Proxy) time.Time {
 	for _, s := range j.streams[p.Id] {
 		accepted = min(accepted, s.Revision)
 	}
-	since := max(j.r.Trial.Since, connectedAt(p))
+	since := max(j.r.Trial.Since, rolloutstate.ConnectedAt(p))
 	if accepted == j.r.To {
 		// The proxy has only just disconnected, or is receiving endpoints or secrets.
 		since = max(since, j.began.Add(j.bake).UnixNano())
@@ -170,17 +171,17 @@ func (j *judgement) survived() bool {
 // onlyProxy reports whether the step was planned for a fleet with at most one proxy.
 func (j *judgement) onlyProxy() bool { return j.current.Reach.All && j.r.Trial.Size == 1 }
 
-// successorHeld treats the successor of a fleet's only proxy like the replacement of a canary.
-func (j *judgement) successorHeld() bool {
+// successorStays treats the successor of a fleet's only proxy like the replacement of a canary.
+func (j *judgement) successorStays() bool {
 	if !j.onlyProxy() || len(j.r.Trial.Absent) == 0 {
 		return true
 	}
 	for p := range j.st.ProxiesOf(j.r.Tenant, j.r.Fleet) {
-		if j.connected(p) && j.held(p) {
+		if j.connected(p) && j.staysConnected(p) {
 			return true
 		}
 	}
-	return j.wait(j.now.Add(holdTime))
+	return j.wait(j.now.Add(survivalTime))
 }
 
 // proxy returns a proxy of the rollout's tenant, or nil.
@@ -201,12 +202,4 @@ func (j *judgement) absence(id string) *fsmpb.Absence {
 		}
 	}
 	return nil
-}
-
-// connectedAt returns the log time at which a proxy's newest stream began.
-func connectedAt(p *fsmpb.Proxy) (at int64) {
-	for _, s := range p.GetStreams() {
-		at = max(at, s.Since)
-	}
-	return at
 }

@@ -347,7 +347,7 @@ func TestOtherProxyProvesIt(t *testing.T) {
 		f.mu.Lock()
 		maps.DeleteFunc(f.answers, func(id string, _ *fsmpb.ProxySync) bool { return id != trial })
 		f.mu.Unlock()
-		time.Sleep(31*time.Second + holdTime)
+		time.Sleep(31*time.Second + survivalTime)
 		if r := f.rollout(); r.Step != 1 {
 			t.Errorf("%v", r)
 		}

@@ -3,6 +3,7 @@ package revision
 import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // IsBakingAccessRules reports whether the last revision that reached all of a fleet's proxies has
@@ -13,7 +14,7 @@ func IsBakingAccessRules(st *fsm.State, f *fsmpb.Fleet) bool {
 		return false
 	}
 	// The comparison below sees only documents, whereas the baseline also follows raw resources.
-	if st.FeatureLevel() >= fsm.LevelExperiments && fsm.Baseline(f) > proof.GetStable() {
+	if st.FeatureLevel() >= fsm.LevelExperiments && rolloutstate.Baseline(f) > proof.GetStable() {
 		return true
 	}
 	complete, _ := st.Revision(f.GetTenant(), f.GetName(), proof.GetSpread())

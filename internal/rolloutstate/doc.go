@@ -2,8 +2,8 @@
 // matter to a fleet, and the roles of restarting proxies. Other packages ask it, instead of testing the
 // fields themselves. Only fsm changes the records.
 //
-// It is the one package that fsm imports, and it imports only fsmpb. Like fsm, it is pure: it has no
-// I/O, clock, randomness or goroutines, and never modifies its arguments. Any goroutine may call it.
+// It is the one package outside fsm that fsm imports, and it imports only fsmpb. It is pure too: it has
+// no I/O, clock, randomness or goroutines, and never modifies its arguments. Any goroutine may call it.
 //
 // Whatever Apply calls here is frozen, including constants. A function does not know the feature level,
 // so to change a rule, add another function, and let fsm choose by the level. Thresholds that may

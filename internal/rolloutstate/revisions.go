@@ -1,8 +1,6 @@
 package rolloutstate
 
-import (
-	"github.com/org/envoy-control-plane/fsm/fsmpb"
-)
+import "github.com/org/envoy-control-plane/fsm/fsmpb"
 
 // Baseline returns the newest of a fleet's revisions that has delivered a protection to all proxies, or
 // the stable revision if that is newer.

@@ -1,14 +1,16 @@
 package rolloutstate
 
-import (
-	"github.com/org/envoy-control-plane/fsm/fsmpb"
-)
+import "github.com/org/envoy-control-plane/fsm/fsmpb"
 
-// Unless a comment says otherwise, the functions in this file accept a nil rollout, and are false for it.
+// Unless a comment says otherwise, the predicates in this file accept a nil rollout, and are false for it.
 
 // IsOpen reports whether a rollout has proxies left to reach. It is true for nil, so callers must know
 // that the rollout exists.
 func IsOpen(r *fsmpb.Rollout) bool { return !HasSpread(r) && !HasEnded(r) }
+
+// HasStarted reports whether a rollout has assigned its revision to the proxies of a step. It has not if it is
+// queued, awaits a secret or is paused before its start, or if it has ended in one of those phases.
+func HasStarted(r *fsmpb.Rollout) bool { return r != nil && !r.Waits }
 
 // HasSpread reports whether a rollout has reached all proxies. It may have failed since.
 func HasSpread(r *fsmpb.Rollout) bool { return r.GetSpreadAt() != 0 }

@@ -19,6 +19,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/upgrade"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // maxUpgradeBake is the longest bake time of an Envoy upgrade. A longer one gets invalid_argument.
@@ -86,7 +87,7 @@ func upgradeBlocker(st *fsm.State, u *fsmpb.Upgrade) string {
 	switch {
 	case st.ReadOnly() != nil:
 		return "waiting until the cluster is no longer read-only"
-	case r.GetState() == fsmpb.Rollout_PAUSED && f.GetProof().GetStable() != f.GetRevision():
+	case rolloutstate.IsPaused(r) && f.GetProof().GetStable() != f.GetRevision():
 		return fmt.Sprintf("waiting for revision %d to become stable, but its rollout is paused; see `ecpctl rollout status`", r.To)
 	}
 	return ""

@@ -8,6 +8,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // affected describes the impact of a change on a fleet's proxies. st is the state after the change.
@@ -18,7 +19,7 @@ func affected(st *fsm.State, tenant, fleet string, r *fsmpb.Result) *wire.Affect
 		return a
 	}
 	if rollout, ok := st.Rollout(tenant, fleet, r.GetRevision()); ok {
-		if fsm.IsQueued(rollout) { // it has no steps yet, but the same strategy as the running one
+		if rolloutstate.IsQueued(rollout) { // it has no steps yet, but the same strategy as the running one
 			rollout, _ = st.Rollout(tenant, fleet, rollout.GetBehind())
 		}
 		for _, step := range rollout.GetSteps() {

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/diagnosis"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // slowAfter is how long a proxy may take to accept a revision before it counts as slow. In a busy fleet,
@@ -20,7 +20,7 @@ const slowAfter = 2 * time.Second
 // checkStarvation adds a note if none of a fleet's rollouts finishes before the next change restarts it.
 func (t *tenantCheckup) checkStarvation(ctx context.Context, f *fsmpb.Fleet) {
 	r, _ := t.st.RunningRollout(f)
-	if !fsm.IsStarved(f, r) {
+	if !rolloutstate.IsStarved(f, r) {
 		return
 	}
 	reason, next := t.blameSlowProxies(ctx, f, r)
@@ -48,7 +48,7 @@ func (t *tenantCheckup) blameSlowProxies(ctx context.Context, f *fsmpb.Fleet, r 
 	var slow, others, slowCanaries []*fsmpb.Proxy
 	for row := range t.st.ProxiesOf(t.tenant, f.GetName()) {
 		id := row.GetId()
-		if len(row.GetStreams()) == 0 || fsm.IsSetAside(f, id) {
+		if len(row.GetStreams()) == 0 || rolloutstate.IsSetAside(f, id) {
 			continue
 		}
 		accepted, isPending := pending[id]
@@ -63,7 +63,7 @@ func (t *tenantCheckup) blameSlowProxies(ctx context.Context, f *fsmpb.Fleet, r 
 		}
 	}
 	const lateness = " did not acknowledge the changes in time"
-	tolerated := fsm.Tolerated(r, uint32(len(slow)+len(others)))
+	tolerated := rolloutstate.Tolerated(r, uint32(len(slow)+len(others)))
 	switch {
 	case len(slow) > int(tolerated):
 		reason = fmt.Sprintf("%s%s, and the strategy tolerates %d%s", countProxies(slow), lateness, tolerated, sharedTraits(slow, others))
@@ -101,7 +101,7 @@ func (t *tenantCheckup) sentRevisions(f *fsmpb.Fleet) (toAll uint64, toCanary ma
 		if r.GetTo() <= f.GetProof().GetSpread() {
 			break
 		}
-		if r.GetWaits() || int(r.GetStep()) >= len(r.GetSteps()) {
+		if !rolloutstate.HasStarted(r) || int(r.GetStep()) >= len(r.GetSteps()) {
 			continue
 		}
 		step := r.GetSteps()[r.GetStep()]
@@ -120,7 +120,7 @@ func (t *tenantCheckup) sentRevisions(f *fsmpb.Fleet) (toAll uint64, toCanary ma
 
 // queueWouldHelp reports whether the setting for independent changes would let a fleet's revisions wait longer.
 func queueWouldHelp(f *fsmpb.Fleet, s *fsmpb.Strategy) bool {
-	if fsm.HasIndependentChanges(f) || f.GetLabels()[kinds.LabelManagedBy] != "" {
+	if rolloutstate.HasIndependentChanges(f) || f.GetLabels()[kinds.LabelManagedBy] != "" {
 		return false
 	}
 	return s.GetPreset() != "now" && !slices.ContainsFunc(s.GetSteps(), (*fsmpb.StrategyStep).GetApproval)

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/diagnosis"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
 	"github.com/org/envoy-control-plane/internal/revision/outcomes"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // A hold never takes a delivered protection away, so it cannot test the changes up to that protection. If
@@ -33,7 +33,7 @@ func (t *tenantCheckup) checkUnexplained(ctx context.Context, f *restartingFleet
 	var suspects revisionRange
 	isUndone := map[revisionRange]bool{}
 	for _, row := range f.byRole[fsmpb.Experiment_Subject_UNEXPLAINED] {
-		subject := fsm.SubjectOf(f.GetExperiment(), row.GetId())
+		subject := rolloutstate.SubjectOf(f.GetExperiment(), row.GetId())
 		accused := revisionRange{first: subject.GetFirstAccused(), last: subject.GetLastAccused()}
 		if _, known := isUndone[accused]; !known {
 			isUndone[accused] = t.isUndone(f.GetName(), accused)

@@ -14,14 +14,15 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/revision/baking"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // waitsFor says what the last rollout of a fleet waits for, or why it has failed. It is "" while proxies take it.
 func waitsFor(last *fsmpb.Rollout, n headcount) string {
 	switch {
-	case last == nil || last.GetState() != fsmpb.Rollout_PROGRESSING:
+	case !rolloutstate.IsProgressing(last):
 		return last.GetReason()
-	case last.GetSpreadAt() > 0:
+	case rolloutstate.HasSpread(last):
 		return describeBake(last, n)
 	case n.connected > 0:
 		return ""
@@ -49,16 +50,16 @@ const urgencyPaused = 2
 
 // urgency tells how much a fleet needs somebody; less is more urgent. A fleet without proxies needs nobody.
 func urgency(last *fsmpb.Rollout, n headcount) int {
-	switch state := last.GetState(); {
+	switch {
 	case n.rejected > 0:
 		return 0
 	case last == nil:
 		return 4
-	case state == fsmpb.Rollout_DEGRADED, last.GetSites().GetResult() == fsmpb.SiteCheck_BROKEN:
+	case rolloutstate.HasFailed(last), last.GetSites().GetResult() == fsmpb.SiteCheck_BROKEN:
 		return 1
-	case state == fsmpb.Rollout_PAUSED:
+	case rolloutstate.IsPaused(last):
 		return urgencyPaused
-	case state == fsmpb.Rollout_PROGRESSING && n.all > 0:
+	case rolloutstate.IsProgressing(last) && n.all > 0:
 		return 3
 	default:
 		return 4

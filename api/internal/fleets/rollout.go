@@ -15,6 +15,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/traffic/sitecheck"
 )
 
@@ -51,8 +52,7 @@ func (s *Service) getRollout(c *rest.Call, st *fsm.State) (any, error) {
 	if err := s.qualify(c.Ctx, f, &out); err != nil {
 		return nil, err
 	}
-	isOver := r.GetSpreadAt() > 0 || r.GetEndedAt() > 0
-	if isOver || fsm.IsQueued(r) {
+	if !rolloutstate.IsOpen(r) || rolloutstate.IsQueued(r) {
 		return out, nil
 	}
 	of := proxies.Target{Tenant: f.GetTenant(), Fleet: f.GetName(), Revision: r.GetTo()}
@@ -82,7 +82,7 @@ func (s *Service) endedRollout(ctx context.Context, of proxies.Target) (wire.Rol
 		return wire.Rollout{}, false
 	}
 	r, ok := st.Rollout(of.Tenant, of.Fleet, of.Revision)
-	if !ok || r.GetEndedAt() == 0 {
+	if !ok || !rolloutstate.HasEnded(r) {
 		return wire.Rollout{}, false
 	}
 	return s.explainedRollout(ctx, st, r), true
@@ -169,14 +169,14 @@ func (s *Service) explainedRollout(ctx context.Context, st *fsm.State, r *fsmpb.
 	if r.GetProxy() != "" {
 		out.Reason = s.deps.Proxies.Blame(ctx, st, proxies.Target{Tenant: r.GetTenant(), Fleet: r.GetFleet(), Revision: r.GetTo()}, "", out.Reason)
 	}
-	if r.GetState() == fsmpb.Rollout_PROGRESSING && r.GetSpreadAt()+r.GetEndedAt() == 0 {
+	if rolloutstate.IsProgressing(r) && rolloutstate.IsOpen(r) {
 		for _, id := range r.GetTrial().GetCanaries() {
 			if p, _ := st.Proxy(r.GetTenant(), id); len(p.GetStreams()) == 0 {
 				out.Reason = fmt.Sprintf("waiting for canary %q, which has disconnected", id)
 			}
 		}
 	}
-	if fsm.IsQueued(r) {
+	if rolloutstate.IsQueued(r) {
 		running, _ := st.Rollout(r.GetTenant(), r.GetFleet(), r.GetBehind())
 		out.QueuedBehind = r.GetBehind()
 		out.Reason = fmt.Sprintf("queued behind revision %d, which is at step %d of %d",
@@ -194,7 +194,7 @@ func rolloutJSON(r *fsmpb.Rollout) wire.Rollout {
 		SupersededBy: r.GetSupersededBy(), Lost: r.GetLost(),
 		Restored: r.GetRestored(), Reverted: RevertedRevisions(r.GetRestored(), r.GetRevertedThrough()), RevertedBy: r.GetRevertedBy(),
 	}
-	if fsm.IsPauseKept(r) {
+	if rolloutstate.IsPauseKept(r) {
 		out.KeptSince = r.GetKeptSince()
 	}
 	if r.GetCause() != fsmpb.Rollout_CAUSE_UNSPECIFIED {

@@ -8,6 +8,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // gateSites is the gate that shows the result of the site check.
@@ -52,9 +53,9 @@ func CulpritOf(st *fsm.State, r *fsmpb.Rollout) *fsmpb.Rollout {
 	if r.GetRevertedBy() > 0 && r.GetCause() == fsmpb.Rollout_TRAFFIC {
 		return r
 	}
-	if r.GetEndedAt() == 0 {
-		if held := st.HeldRollout(r.GetTenant(), r.GetFleet()); held.GetSites().GetLastGood() < r.GetTo() {
-			return held
+	if !rolloutstate.HasEnded(r) {
+		if halted := st.HeldRollout(r.GetTenant(), r.GetFleet()); halted.GetSites().GetLastGood() < r.GetTo() {
+			return halted
 		}
 	} else if r.GetCause() == fsmpb.Rollout_TRAFFIC && r.GetRevertedThrough() > 0 {
 		for other := range st.Rollouts(r.GetTenant(), r.GetFleet()) {

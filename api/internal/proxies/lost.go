@@ -5,6 +5,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // isLost reports whether a proxy is disconnected, and counts against a revision that is not yet stable.
@@ -26,7 +27,7 @@ func isLost(st *fsm.State, row *fsmpb.Proxy) bool {
 
 // isMissedByTrial reports whether a running trial is waiting for a proxy to return, or has replaced it.
 func isMissedByTrial(r *fsmpb.Rollout, id string) bool {
-	if r.GetSpreadAt() != 0 || r.GetEndedAt() != 0 {
+	if !rolloutstate.IsOpen(r) {
 		return false
 	}
 	isOwn := func(a *fsmpb.Absence) bool { return a.GetProxy() == id }

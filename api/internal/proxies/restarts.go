@@ -10,6 +10,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // restartsJSON returns a proxy's recent restarts, newest first.
@@ -26,7 +27,7 @@ func restartsJSON(row *fsmpb.Proxy) (out []wire.ProxyRestart) {
 // restartRoleJSON returns the role that the leader has given to a restarting proxy, or nil.
 func restartRoleJSON(st *fsm.State, row *fsmpb.Proxy) *wire.RestartRole {
 	f, _ := st.Fleet(row.GetTenant(), row.GetFleet())
-	s := fsm.SubjectOf(f.GetExperiment(), row.GetId())
+	s := rolloutstate.SubjectOf(f.GetExperiment(), row.GetId())
 	if s == nil {
 		return nil
 	}
@@ -38,7 +39,7 @@ func restartRoleJSON(st *fsm.State, row *fsmpb.Proxy) *wire.RestartRole {
 func describeRole(f *fsmpb.Fleet, s *fsmpb.Experiment_Subject) string {
 	switch s.GetRole() {
 	case fsmpb.Experiment_Subject_HELD:
-		return fmt.Sprintf("it is held on revision %d to find out whether a later change causes its restarts", fsm.Baseline(f))
+		return fmt.Sprintf("it is held on revision %d to find out whether a later change causes its restarts", rolloutstate.Baseline(f))
 	case fsmpb.Experiment_Subject_RETRIED:
 		return "it is trying the recent changes again, which are rolled back if it keeps restarting"
 	case fsmpb.Experiment_Subject_RELEASED:

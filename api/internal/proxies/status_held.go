@@ -6,6 +6,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/revision/outcomes"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/syncsummary"
 )
 
@@ -16,7 +17,7 @@ import (
 // baseline, so a wait for a protecting change includes the held proxies.
 func (w *watch) withoutHeld(r *fleetReport, o outcomes.Outcome) []syncsummary.Sync {
 	f, _ := r.state.Fleet(w.Tenant, w.Fleet)
-	baseline, revision := fsm.Baseline(f), max(w.Revision, o.Carrier)
+	baseline, revision := rolloutstate.Baseline(f), max(w.Revision, o.Carrier)
 	if len(f.GetExperiment().GetSubjects()) == 0 || revision <= baseline {
 		return r.live
 	}
@@ -26,7 +27,7 @@ func (w *watch) withoutHeld(r *fleetReport, o outcomes.Outcome) []syncsummary.Sy
 	}
 	delivery := r.state.Delivery(w.Tenant, w.Fleet)
 	isIgnored := func(p syncsummary.Sync) bool {
-		if fsm.SubjectOf(f.Experiment, p.Proxy) == nil {
+		if rolloutstate.SubjectOf(f.Experiment, p.Proxy) == nil {
 			return false
 		}
 		// Without a revision, the status shows whether each proxy serves what it should.

@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/revision/outcomes"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/syncsummary"
 )
 
@@ -65,7 +66,7 @@ func (r *fleetReport) markPending(waitingFor string, matches func(revision uint6
 
 // failedRollout returns the rollout of the watched revision if that has failed, and otherwise nil.
 func (w *watch) failedRollout(st *fsm.State) *fsmpb.Rollout {
-	if r, _ := st.Rollout(w.Tenant, w.Fleet, w.Revision); w.Revision > 0 && r.GetState() == fsmpb.Rollout_DEGRADED {
+	if r, _ := st.Rollout(w.Tenant, w.Fleet, w.Revision); w.Revision > 0 && rolloutstate.HasFailed(r) {
 		return r
 	}
 	return nil
@@ -162,7 +163,7 @@ func (w *watch) awaitRollback(ctx context.Context, status *wire.FleetStatus) {
 	}
 	st := w.awaitState(ctx, min(stateLag, time.Until(w.until)), func(st *fsm.State) bool {
 		r, _ := st.Rollout(w.Tenant, w.Fleet, 0)
-		mayRollBack := r.GetFrom() > 0 && r.GetState() == fsmpb.Rollout_PROGRESSING
+		mayRollBack := r.GetFrom() > 0 && rolloutstate.IsProgressing(r)
 		return !mayRollBack || outcomes.Of(st, w.Tenant, w.Fleet, w.Revision).Kind != outcomes.Pending
 	})
 	w.setOutcome(ctx, st, status, outcomes.Of(st, w.Tenant, w.Fleet, w.Revision))

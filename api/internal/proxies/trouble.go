@@ -14,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
 	"github.com/org/envoy-control-plane/internal/envoy/proxyless"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // proxyRefusal is how a node refuses a proxy.
@@ -106,7 +107,7 @@ func troubleOf(
 		return problem("give each Envoy its own node ID, unless this is a hot restart", "several Envoys use this id")
 	case strings.HasSuffix(p.WaitingFor, fsm.DoesNotExist):
 		return problem("create the missing resource, or fix the reference to it", "it waits for %s", p.WaitingFor)
-	case rollout.GetState() == fsmpb.Rollout_PAUSED && (p.Due != rollout.GetTo() || p.Sync != wire.SyncSynced):
+	case rolloutstate.IsPaused(rollout) && (p.Due != rollout.GetTo() || p.Sync != wire.SyncSynced):
 		return problem(ecpctl("rollout status --fleet "+row.GetFleet()), "the rollout of revision %d has paused: %s", rollout.GetTo(), rollout.GetReason())
 	case p.Agent != nil && fsm.ExpiresSoon(certificate, now):
 		return problem(checkAgent, "its agent has not renewed the certificate, which expires at %s", rest.FormatTime(certificate.NotAfter))
@@ -119,7 +120,7 @@ func troubleOf(
 // restartTrouble returns the problem of a proxy that keeps restarting, or nil. status is the command that
 // lists its tenant's problems.
 func restartTrouble(st *fsm.State, row *fsmpb.Proxy, status string) *wire.ProxyProblem {
-	if f, _ := st.Fleet(row.GetTenant(), row.GetFleet()); !fsm.IsSetAside(f, row.GetId()) {
+	if f, _ := st.Fleet(row.GetTenant(), row.GetFleet()); !rolloutstate.IsSetAside(f, row.GetId()) {
 		return nil
 	}
 	return &wire.ProxyProblem{

@@ -10,6 +10,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // This file finds the other changes that a write takes along, because a revision is a whole fleet.
@@ -53,7 +54,7 @@ func (r *Review) queued(context.Context) ([]wire.FieldError, error) {
 	tenant, fleet := r.change.Tenant, r.change.Fleet
 	next, _ := r.after.Rollout(tenant, fleet, r.to.Info.GetRevision())
 	bakes := func(step *fsmpb.StrategyStep) bool { return step.GetBakeMs() > 0 }
-	if !fsm.IsQueued(next) || !slices.ContainsFunc(next.GetStrategy().GetSteps(), bakes) {
+	if !rolloutstate.IsQueued(next) || !slices.ContainsFunc(next.GetStrategy().GetSteps(), bakes) {
 		return nil, nil
 	}
 	detail := fmt.Sprintf("the change waits for the overdue rollout of revision %d, unless it restricts access; "+
@@ -81,9 +82,7 @@ func (r *Review) endedPause(context.Context) ([]wire.FieldError, error) {
 // isPaused reports whether a rollout, which may be nil, waits for a person before it reaches more proxies.
 // A failed one does not count: the next change is probably its fix, and has to pass the same gates.
 func isPaused(rollout *fsmpb.Rollout) bool {
-	isOpen := rollout.GetSpreadAt() == 0 && rollout.GetEndedAt() == 0
-	isDeliberate := !rollout.GetRecovers() && rollout.GetCause() == fsmpb.Rollout_CAUSE_UNSPECIFIED
-	return isOpen && isDeliberate && rollout.GetState() == fsmpb.Rollout_PAUSED
+	return rolloutstate.AwaitsOperator(rollout) && rollout.GetCause() == fsmpb.Rollout_CAUSE_UNSPECIFIED
 }
 
 // keepsChangeOf reports whether the new revision still differs from the one that a rollout replaces, in

@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // maxSearchedRollouts keeps the cost of a write independent of the number of rollouts that a fleet keeps.
@@ -27,7 +28,7 @@ func (r *Review) revertedRollouts() (reverted []*fsmpb.Rollout) {
 			break
 		}
 		searched++
-		wasReverted := rollout.State == fsmpb.Rollout_DEGRADED && rollout.Cause == fsmpb.Rollout_TRAFFIC
+		wasReverted := rolloutstate.HasFailed(rollout) && rollout.Cause == fsmpb.Rollout_TRAFFIC
 		if wasReverted && rollout.GetSites().GetResult() == fsmpb.SiteCheck_BROKEN {
 			reverted = append(reverted, rollout)
 		}

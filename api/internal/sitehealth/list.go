@@ -23,6 +23,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
@@ -284,7 +285,7 @@ func (s *Service) gatherSites(c *rest.Call, st *fsm.State, fleets []*siteFleet, 
 		f.live.Judgement = judgements[f.Fleet]
 		f.live.ProxiesGone = describeGoneProxies(st, f.Fleet)
 		rollout, _ := st.Rollout(f.GetTenant(), f.GetName(), f.GetRevision())
-		f.live.Paused = rollout.GetState() == fsmpb.Rollout_PAUSED
+		f.live.Paused = rolloutstate.IsPaused(rollout)
 		for p := range st.ProxiesOf(f.GetTenant(), f.GetName()) {
 			if len(p.GetStreams()) > 0 {
 				f.live.AddRejections(p.GetRejections())

@@ -13,6 +13,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/sitecheck"
 )
@@ -148,7 +149,7 @@ func (l *Live) revisions(ctx context.Context, list *List, site *explain.Site) (o
 		entry := wire.SiteHistoryEntry{Kind: wire.SiteChangeRevision, Name: fmt.Sprint(n), At: at, Detail: t.detail, LaterRevisions: later}
 		// No command may restore a failed revision.
 		r, _ := l.State.Rollout(l.Tenant, l.Fleet, n-1)
-		failed := sitecheck.WithRevert(l.State, r).GetState() == fsmpb.Rollout_DEGRADED
+		failed := rolloutstate.HasFailed(sitecheck.WithRevert(l.State, r))
 		if !failed && !l.replacedFailingBackend(n, site) {
 			entry.Revert = l.revert("rollback --fleet", l.Fleet, n-1)
 			entry.RevertOnly = l.revertOnly(list, n)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/internal/revision/explain"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/journal"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
@@ -31,7 +32,7 @@ func (l *Live) deliveredAt(revision uint64, created time.Time) time.Time {
 		if r.To < revision {
 			break
 		}
-		if r.SpreadAt > 0 {
+		if rolloutstate.HasSpread(r) {
 			delivered = time.Unix(0, r.SpreadAt)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // unknownCluster matches Envoy's errors for a route to a missing cluster, including weighted and
@@ -64,7 +65,7 @@ func rolledBackRoutes(st *fsm.State, current *fsm.Revision, edits []edit) (out [
 func rollbacks(st *fsm.State, current *fsm.Revision) (out []rollback) {
 	tenant, fleet := current.Info.GetTenant(), current.Info.GetFleet()
 	for r := range st.Rollouts(tenant, fleet) {
-		if r.GetState() != fsmpb.Rollout_DEGRADED || !unknownCluster.MatchString(r.GetReason()) {
+		if !rolloutstate.HasFailed(r) || !unknownCluster.MatchString(r.GetReason()) {
 			continue
 		}
 		failed, _ := st.Revision(tenant, fleet, r.GetTo())

@@ -12,6 +12,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // Kind classifies an outcome. Its values are those of the REST API.
@@ -88,11 +89,11 @@ func MayHaveChanged(st *fsm.State, tenant, fleet string, since uint64) bool {
 // A rejection of that rollout may then undo only other changes.
 func MaySurviveRejection(st *fsm.State, tenant, fleet string, revision uint64) bool {
 	f, _ := st.Fleet(tenant, fleet)
-	if !fsm.HasIndependentChanges(f) || revision <= f.GetProof().GetSpread() {
+	if !rolloutstate.HasIndependentChanges(f) || revision <= f.GetProof().GetSpread() {
 		return false
 	}
 	r, _ := st.RunningRollout(f)
-	return r.GetFrom() > 0 && r.GetState() == fsmpb.Rollout_PROGRESSING
+	return r.GetFrom() > 0 && rolloutstate.IsProgressing(r)
 }
 
 // undosAfter returns the later revisions that undo any others, oldest first. complete is false if one

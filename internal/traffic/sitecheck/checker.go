@@ -27,6 +27,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/probe"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
@@ -173,9 +174,9 @@ func (c *Checker) evaluate(ctx context.Context, key fleetKey, w *watch, final ui
 func (c *Checker) evaluateOnce(ctx context.Context, key fleetKey, w *watch, final uint64) (overtaken bool) {
 	st := c.cluster.State()
 	f, _ := st.Fleet(key.tenant, key.fleet)
-	held := st.HeldRollout(key.tenant, key.fleet)
+	halted := st.HeldRollout(key.tenant, key.fleet)
 	rollouts := slices.DeleteFunc(slices.Collect(st.Rollouts(key.tenant, key.fleet)), func(r *fsmpb.Rollout) bool {
-		return r != held && (r.Sites == nil || r.Sites.Result != fsmpb.SiteCheck_PENDING || r.Waits)
+		return r != halted && (r.Sites == nil || r.Sites.Result != fsmpb.SiteCheck_PENDING || !rolloutstate.HasStarted(r))
 	})
 	if len(rollouts) == 0 || st.ReadOnly() != nil {
 		return false
@@ -191,7 +192,7 @@ func (c *Checker) evaluateOnce(ctx context.Context, key fleetKey, w *watch, fina
 			lineage: w.lineage, index: w.lineage.index(r.To), final: r.To <= final,
 		}
 		var v *fsmpb.RolloutVerdict
-		if r == held {
+		if r == halted {
 			v = e.release()
 		} else {
 			v = e.verdict(ctx)
@@ -205,7 +206,7 @@ func (c *Checker) evaluateOnce(ctx context.Context, key fleetKey, w *watch, fina
 		v.Tenant, v.Fleet, v.To = f.Tenant, f.Name, r.To
 		v.Newest = cmp.Or(v.Newest, f.Revision)
 		verdicts = append(verdicts, v)
-		if r != held && v.Sites.Result >= fsmpb.SiteCheck_SUSPECT {
+		if r != halted && v.Sites.Result >= fsmpb.SiteCheck_SUSPECT {
 			c.log.Warn("a site has lost its successes after a change", "tenant", f.Tenant, "fleet", f.Name, "revision", r.To, "reason", v.Sites.Detail)
 		}
 	}

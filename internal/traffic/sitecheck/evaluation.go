@@ -8,6 +8,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
@@ -171,7 +172,7 @@ func (e *evaluation) judgeRules(ctx context.Context) (broken []*rule) {
 			r.result, r.detail = fsmpb.SiteCheck_UNKNOWN, "a later revision has changed the rule again"
 			continue
 		}
-		o := observe(r, evidence, e.rollout.SpreadAt > 0 && !e.partial)
+		o := observe(r, evidence, rolloutstate.HasSpread(e.rollout) && !e.partial)
 		r.result = o.judge(e.final)
 		r.detail = o.describe(r.result)
 		if r.result != fsmpb.SiteCheck_BROKEN {

@@ -9,6 +9,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/traffic/journal"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
@@ -93,7 +94,7 @@ func (c *Checker) lineageOf(st *fsm.State, f *fsmpb.Fleet, earlier lineage) (l l
 		s := step{from: after.Info.Revision - 1, to: after.Info.Revision, info: after.Info}
 		s.rollout, _ = st.Rollout(f.Tenant, f.Name, s.to)
 		switch {
-		case fsm.IsQueued(s.rollout):
+		case rolloutstate.IsQueued(s.rollout):
 			s.from = s.rollout.Behind
 		case s.rollout != nil:
 			s.from = min(s.rollout.From, s.from) // after a restore, a rollout can start at its own revision
@@ -205,7 +206,7 @@ func (l lineage) future(i int, key ruleKey, names []string, acked, now time.Time
 		switch changed, renamed := s.diff().changeOf(key, names), s.diff().renamed[key]; {
 		case changed != nil && s.revert > 0:
 			return nil // even before it is complete, or the same failures would cause another revert
-		case (changed != nil || renamed != nil) && s.rollout.GetSpreadAt() == 0:
+		case (changed != nil || renamed != nil) && !rolloutstate.HasSpread(s.rollout):
 			return spans
 		case changed != nil:
 			return nil

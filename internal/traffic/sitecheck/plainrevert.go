@@ -10,6 +10,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // Below fsm.LevelProbes, Apply ignores a verdict's revert, and would roll back instead. Until the upgrade
@@ -56,7 +57,7 @@ func IsRevert(info *fsmpb.Revision) bool {
 // thus get the same result at every feature level. r may be nil.
 func WithRevert(st *fsm.State, r *fsmpb.Rollout) *fsmpb.Rollout {
 	// A rollout with PendingSince is from a later level, so a long history need not be searched.
-	if r.GetSites() == nil || r.State == fsmpb.Rollout_DEGRADED || r.PendingSince > 0 {
+	if r.GetSites() == nil || rolloutstate.HasFailed(r) || r.PendingSince > 0 {
 		return r
 	}
 	for rev := range st.Revisions(r.Tenant, r.Fleet, 0) {

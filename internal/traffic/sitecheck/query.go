@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
@@ -22,7 +23,7 @@ func (e *evaluation) delivered(ctx context.Context) bool {
 	switch {
 	case e.step == r.Step && !e.acked.IsZero():
 		return true
-	case r.SpreadAt > 0:
+	case rolloutstate.HasSpread(r):
 		e.acked, e.step = time.Unix(0, r.SpreadAt), r.Step
 		return true
 	}

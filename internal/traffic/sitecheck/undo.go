@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/probe"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // planUndo decides how to repair the broken rules. If only faulty revisions have followed the last good
@@ -131,7 +132,7 @@ func (e *evaluation) without(ctx context.Context, faulty []uint64) (*fsm.Revisio
 
 // isPausedCanary reports whether a rollout, which may be nil, has paused before it reached all proxies.
 func isPausedCanary(r *fsmpb.Rollout) bool {
-	return r.GetState() == fsmpb.Rollout_PAUSED && r.SpreadAt == 0
+	return rolloutstate.IsPaused(r) && !rolloutstate.HasSpread(r)
 }
 
 // simulateRevert returns the state after a revert of revision n.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // delayLimit returns how long one accusation can delay its revisions.
@@ -46,9 +46,9 @@ func (j *Judgement) DelaysStability() (waits bool, unconfirmed []string) {
 		if !j.isUnproven(p.LastOffered) || !mayHaveCrashed(p.Proxy) {
 			continue
 		}
-		since := connectedAt(p.Proxy)
+		since := rolloutstate.ConnectedAt(p.Proxy)
 		isAway := len(p.Streams) == 0 && !j.isGone(p.Proxy)
-		isStarting := since > fsm.StartedAt(p.Proxy) && j.age(since) < startTime
+		isStarting := since > rolloutstate.StartedAt(p.Proxy) && j.age(since) < startTime
 		if isAway || isStarting {
 			return true, nil
 		}

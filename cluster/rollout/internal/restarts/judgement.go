@@ -9,6 +9,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // Judgement is one evaluation of a fleet's restarts.
@@ -86,7 +87,7 @@ func (j *Judgement) subject(id string) *subject {
 	if s, changed := j.changes[id]; changed {
 		return s
 	}
-	return fsm.SubjectOf(j.f.Experiment, id)
+	return rolloutstate.SubjectOf(j.f.Experiment, id)
 }
 
 // proxy returns a subject's record, or nil if it has left the fleet.
@@ -101,7 +102,7 @@ func (j *Judgement) judgedUntil() int64 { return j.f.Experiment.GetJudgedUntil()
 
 // openRollout returns the fleet's rollout that has proxies left to reach, or nil.
 func (j *Judgement) openRollout() *fsmpb.Rollout {
-	if r, ok := j.st.RunningRollout(j.f); ok && r.SpreadAt == 0 && r.EndedAt == 0 {
+	if r, ok := j.st.RunningRollout(j.f); ok && rolloutstate.IsOpen(r) {
 		return r
 	}
 	return nil
@@ -111,7 +112,7 @@ func (j *Judgement) openRollout() *fsmpb.Rollout {
 // instead of rolling it back.
 func (j *Judgement) hasFailed(revision uint64) bool {
 	r := j.openRollout()
-	isFailure := r.GetState() == fsmpb.Rollout_PAUSED && r.GetCause() != fsmpb.Rollout_CAUSE_UNSPECIFIED
+	isFailure := rolloutstate.IsPaused(r) && r.GetCause() != fsmpb.Rollout_CAUSE_UNSPECIFIED
 	return isFailure && revision > r.From
 }
 
@@ -121,12 +122,7 @@ func stepBake(r *fsmpb.Rollout) time.Duration {
 
 // isUnproven reports whether a revision is neither stable nor rolled back.
 func (j *Judgement) isUnproven(revision uint64) bool {
-	return revision > j.f.Proof.Stable && !j.isUndone(revision)
-}
-
-func (j *Judgement) isUndone(revision uint64) bool {
-	undone := j.f.Proof.Undone
-	return undone.GetFirst() <= revision && revision <= undone.GetLast()
+	return revision > j.f.Proof.Stable && !rolloutstate.IsUndone(j.f.Proof, revision)
 }
 
 // age returns the time since a log time.

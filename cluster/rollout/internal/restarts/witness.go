@@ -5,6 +5,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // hasWitness reports whether another proxy steadily runs the revision with which p restarted the time
@@ -60,7 +61,7 @@ func (j *Judgement) hasOther(p restarted, meets func(q *fsmpb.Proxy, s *subject)
 	found, stragglers := 0, j.countStragglers()
 	for q := range j.st.ProxiesOf(j.f.Tenant, j.f.Name) {
 		s := j.subject(q.Id)
-		if q.Id == p.Id || isIgnored(s) || !meets(q, s) {
+		if q.Id == p.Id || rolloutstate.IsSick(s) || !meets(q, s) {
 			continue
 		}
 		found++
@@ -74,7 +75,7 @@ func (j *Judgement) hasOther(p restarted, meets func(q *fsmpb.Proxy, s *subject)
 // countStragglers returns how many proxies had not responded when the last rollout completed.
 func (j *Judgement) countStragglers() int {
 	for r := range j.st.Rollouts(j.f.Tenant, j.f.Name) {
-		if r.SpreadAt > 0 {
+		if rolloutstate.HasSpread(r) {
 			step := r.Steps[r.Step]
 			return max(0, int(step.Proxies)-int(step.Synced)-int(step.Rejected))
 		}
@@ -91,7 +92,7 @@ func (j *Judgement) runsSteadily(q *fsmpb.Proxy, since int64) bool {
 		return false
 	}
 	hasOutlived := len(q.RecentRestarts) == 0 && q.FirstSeen < since
-	return hasOutlived || j.age(fsm.StartedAt(q)) >= steadyTime
+	return hasOutlived || j.age(rolloutstate.StartedAt(q)) >= steadyTime
 }
 
 func isSameBuild(p, q *fsmpb.Proxy) bool { return p.Build == q.Build && p.Extensions == q.Extensions }
