@@ -350,3 +350,14 @@ func TestReplayThatOnlyGrantsCountsNoRevocation(t *testing.T) {
 	restored.wantBindings("promoted ADMIN, returned OPERATOR")
 	w.wantReplayedRevocations(0)
 }
+
+// After a long outage, the outbox is full, so the state accepts only what takes access away.
+func TestReplayFailsClosedWithAFullOutbox(t *testing.T) {
+	t.Parallel()
+	restored, dsn := lateRestore(t)
+	w := restored.start(dsn, 1, with(func(c *archive.Config) { c.MaxOutboxBytes = 1 }))
+	restored.drained()
+	restored.wantBindings("rebound ADMIN")
+	restored.wantTokens("reissued new")
+	w.wantReplayedRevocations(5)
+}

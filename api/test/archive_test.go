@@ -94,6 +94,7 @@ func TestArchiveAlarms(t *testing.T) {
 		s.inventory.Tables[1].Partitions = s.inventory.Tables[0].Partitions[:1] // the month before
 	}
 	alarms("events were lost", "Postgres rejected 2 of the events", "9 rows of endpoint_changes are in the default partition", late)
+	alarms("revocations among them are not repeated", "Postgres rejected", "default partition", late)
 
 	// The leader, another node, cannot write, and the database is away.
 	r.node.archive.Reason, s.err = "connection refused", errors.New("dial: refused")

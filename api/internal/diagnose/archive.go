@@ -36,8 +36,8 @@ func (k *checkup) checkArchive(ctx context.Context, leader *fsmpb.ArchiveReport)
 			"the archive lacks indexes, so filters of the history and the audit log can be slow", showArchive)
 	}
 	if a.Database != nil && a.Database.ReplayedRevocations > 0 {
-		cause := fmt.Sprintf("after the restore, %d of the tokens, role bindings, certificates and agents lost access, "+
-			"as they had after the backup; create those again that are still needed", a.Database.ReplayedRevocations)
+		cause := fmt.Sprintf("the restored cluster has repeated revocations that were made after its backup (%d); "+
+			"create any token, role binding or agent again that is still needed", a.Database.ReplayedRevocations)
 		k.Add(diagnosis.RevocationsReplayed, diagnosis.Cluster(), cause, "ecpctl audit --by archive")
 	}
 	lag := time.Duration(a.LagSeconds) * time.Second

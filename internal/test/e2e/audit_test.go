@@ -6,11 +6,15 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // awaitAction waits until the audit log, read through a node, has an action with its caller.
@@ -40,4 +44,49 @@ func TestActionsAreAuditedWithoutAQuorum(t *testing.T) {
 	c.awaitAction(survivor, "getSnapshot")
 	c.ecpctl(0, "", "--server", c.urls[survivor], "cluster", "undrain", c.nodes[survivor].ID)
 	c.awaitAction(survivor, "undrainNode")
+}
+
+// As after a change of the password, the leader keeps its connection, and a follower cannot open one.
+func TestStatusWarnsOfWaitingAuditEntries(t *testing.T) {
+	short.Soak(t) // the warning takes a minute
+	t.Parallel()
+	database := local.TestDatabase(t)
+	c := startCluster(t, 2, database)
+	c.awaitArchive()
+	follower := 1 - c.leader()
+	config, err := pgx.ParseConfig(database)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server, err := pgx.Connect(t.Context(), local.TestDatabase(t)) // a session cannot close its own database
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close(t.Context())
+	allowConnections := func(allow bool) {
+		statement := fmt.Sprintf("ALTER DATABASE %s ALLOW_CONNECTIONS %t", pgx.Identifier{config.Database}.Sanitize(), allow)
+		if _, err := server.Exec(t.Context(), statement); err != nil {
+			t.Fatal(err)
+		}
+	}
+	awaitWarning := func(want bool) {
+		testkit.Eventually(t, "the status is current", func() error {
+			var status wire.Status
+			if err := get(c.urls[c.leader()]+"/api/v1/status", &status); err != nil {
+				return err
+			}
+			warns := func(p wire.StatusProblem) bool { return strings.Contains(p.Cause, "audit entries") }
+			if slices.ContainsFunc(status.Problems, warns) != want {
+				return fmt.Errorf("its problems are %+v", status.Problems)
+			}
+			return nil
+		})
+	}
+
+	allowConnections(false)
+	c.ecpctl(0, "", "--server", c.urls[follower], "backup", filepath.Join(t.TempDir(), "backup"))
+	awaitWarning(true)
+	allowConnections(true)
+	awaitWarning(false)
+	c.awaitAction(follower, "getSnapshot")
 }
