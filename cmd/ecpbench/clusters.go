@@ -34,6 +34,7 @@ type clusterOptions struct {
 	rate    int
 	busy    int
 	syncs   bool
+	auth    bool
 
 	kills   int // failover
 	orderly bool
@@ -261,7 +262,9 @@ func withCluster[S any](
 	if kind == release {
 		kind = threenodes.ECP
 	}
-	c, err := threenodes.New(threenodes.Options{Kind: kind, Bin: bin, Dir: dir, Args: r.ecpArgs, CountSyncs: countSyncs})
+	c, err := threenodes.New(threenodes.Options{
+		Kind: kind, Bin: bin, Dir: dir, Args: r.ecpArgs, CountSyncs: countSyncs, Authenticate: r.auth,
+	})
 	if err != nil {
 		return s, err
 	}

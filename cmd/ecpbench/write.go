@@ -50,6 +50,7 @@ Figures are medians across rounds; ratios are relative to etcd. All traffic stay
 	cmd.Flags().IntVar(&o.rate, "rate", 0, "total writes per second across all clients; 0 means unlimited")
 	cmd.Flags().IntVar(&o.busy, "busy", 0, "number of processes that each use a full core, to create CPU contention")
 	cmd.Flags().BoolVar(&o.syncs, "syncs", true, "count fdatasync and fsync calls with strace")
+	cmd.Flags().BoolVar(&o.auth, "auth", false, "turn authentication on in envoy-control-plane, with a signed token for each client")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := o.check(); err != nil {
 			return err

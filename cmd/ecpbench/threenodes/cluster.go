@@ -41,6 +41,8 @@ type Options struct {
 	Args []string
 	// CountSyncs makes strace count the calls of fdatasync and fsync.
 	CountSyncs bool
+	// Authenticate makes envoy-control-plane require tokens. Each writer has its own.
+	Authenticate bool
 }
 
 // Cluster is a cluster of three processes.
@@ -74,7 +76,7 @@ func New(o Options) (*Cluster, error) {
 	c := &Cluster{o: o}
 	switch o.Kind {
 	case ECP:
-		c.kind = ecp{}
+		c.kind = newECP(o.Authenticate)
 	case Etcd:
 		c.kind = etcd{}
 	case EtcdJSON:

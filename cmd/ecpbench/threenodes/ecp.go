@@ -3,19 +3,33 @@ package threenodes
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/org/envoy-control-plane/deploy/local"
 )
 
 // ecp are clusters of envoy-control-plane.
-type ecp struct{}
+type ecp struct {
+	// secret signs the writers' tokens. It is empty without authentication.
+	secret string
+}
 
-func (ecp) start(c *Cluster, i int, under []string) (*local.Process, error) {
+func newECP(authenticate bool) ecp {
+	if !authenticate {
+		return ecp{}
+	}
+	return ecp{secret: rand.Text() + rand.Text()}
+}
+
+func (e ecp) start(c *Cluster, i int, under []string) (*local.Process, error) {
 	var join []string
 	for _, p := range c.ports {
 		join = append(join, local.Loopback(p.Gossip))
@@ -23,7 +37,7 @@ func (ecp) start(c *Cluster, i int, under []string) (*local.Process, error) {
 	n, err := local.StartNode(local.NodeOptions{
 		Bin: c.o.Bin, ID: c.id(i), Dir: c.dir(i), Ports: c.ports[i], Join: join, Expect: Members,
 		// The caller's environment must not influence the result.
-		Env:  []string{"LOG_LEVEL=warn", "JWT_SECRET=", "JWT_SECRET_FILE="},
+		Env:  []string{"LOG_LEVEL=warn", "JWT_SECRET=" + e.secret, "JWT_SECRET_FILE="},
 		Args: append([]string{"--advertise", "127.0.0.1"}, c.o.Args...), Under: under,
 	})
 	if err != nil {
@@ -49,8 +63,14 @@ func (e ecp) ready(ctx context.Context, c *Cluster, i int) error {
 	return do(http.DefaultClient, req)
 }
 
-func (ecp) writer(key string, addresses [Members]string) Writer {
-	return newRESTWriter(addresses, http.MethodPut, "/api/v1/tenants/default/endpoints/"+key)
+func (e ecp) writer(key string, addresses [Members]string) Writer {
+	w := newRESTWriter(addresses, http.MethodPut, "/api/v1/tenants/default/endpoints/"+key)
+	if e.secret != "" {
+		claims := jwt.MapClaims{"sub": key, "role": "operator", "tenant": "default", "exp": time.Now().AddDate(0, 0, 30).Unix()}
+		token, _ := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte(e.secret)) // HMAC cannot fail
+		w.authorization = "Bearer " + token
+	}
+	return w
 }
 
 func newRESTWriter(addresses [Members]string, method, path string) *restWriter {
@@ -66,6 +86,8 @@ type restWriter struct {
 	addresses [Members]string
 	method    string
 	path      string
+	// authorization is the header's value, or empty.
+	authorization string
 }
 
 func (w *restWriter) Put(ctx context.Context, member int, value []byte) error {
@@ -74,6 +96,9 @@ func (w *restWriter) Put(ctx context.Context, member int, value []byte) error {
 		return err
 	}
 	req.Header.Set("Content-Type", "application/json")
+	if w.authorization != "" {
+		req.Header.Set("Authorization", w.authorization)
+	}
 	return do(w.client, req)
 }
 

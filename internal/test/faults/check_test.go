@@ -67,8 +67,10 @@ func (c *cluster) mark() (index uint64, err error) {
 func (c *cluster) archived(ops []*history.Operation, k load.Keys, s *load.State) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
 	defer cancel()
+	node, stop := c.withToken(0)
+	defer stop()
 	err := within(patience, "the archive has each event once", func() error {
-		return local.ArchivedOnce(ctx, c.url(0), c.database.postgres.URL)
+		return local.ArchivedOnce(ctx, node, c.database.postgres.URL)
 	})
 	if err != nil {
 		return err

@@ -46,6 +46,8 @@ type cluster struct {
 	kills    int          // leaders killed during their archive work
 	// endsByKill makes stop kill the nodes.
 	endsByKill bool
+	// token is that of the suite itself, or "" if the nodes require none.
+	token string
 }
 
 func startCluster(t *testing.T, dir string, steps *history.Trace) *cluster {
@@ -114,6 +116,9 @@ func (c *cluster) launch(i int) error {
 		// Old revisions give way when the budget is used up, and the test looks for all of them.
 		Args: []string{"--insecure", "--data-dir", c.data(i), "--log-format", "text", "--state-budget", "4096"},
 		Env:  []string{shortCheckPeriod},
+	}
+	if c.token != "" {
+		o.Env = append(o.Env, "JWT_SECRET="+jwtSecret)
 	}
 	o.Args = append(o.Args, c.args[i]...)
 	for j := range c.nodes {

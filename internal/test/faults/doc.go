@@ -1,7 +1,8 @@
 // Package faults contains the fault injection suite. The nodes are real processes, each in its own
 // network namespace. Clients read and write on all of them while the suite injects faults. The
 // suite then checks that the clients' history is linearizable, and that every acknowledged write is
-// in the state of every node and appears exactly once in Postgres.
+// in the state of every node and appears exactly once in Postgres. Meanwhile, tokens are issued and
+// revoked: a revoked one must never write, and a valid one must never get 401.
 //
 //	ECP_SEED         replays a fault schedule (runs still differ: Raft's timeouts are random)
 //	ECP_FAULTS_FOR   duration, in whole rounds (default: one); also extends single-fault tests

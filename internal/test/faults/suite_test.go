@@ -4,6 +4,7 @@ package faults
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -25,13 +26,15 @@ const attemptTime = 6 * time.Second
 const clients = 8
 
 // Each round injects every fault of the nodes once while clients write and read on all of them.
-// Postgres has faults at the same time. Then the round checks everything.
+// Another client rotates tokens, and Postgres has faults at the same time. Then the round checks everything.
 func TestFaults(t *testing.T) {
 	seed, length, dir := settings(t)
 	t.Logf("seed %d, files in %s", seed, dir)
 	steps := history.NewTrace()
 	t.Cleanup(func() { keep(t, steps, dir, seed) }) // after everything has been stopped
-	c := startCluster(t, dir, steps)
+	c := newCluster(t, dir, steps, size)
+	c.requireTokens()
+	c.boot()
 	h := history.New()
 	users := make([]*load.Client, clients)
 	for i := range users {
@@ -39,9 +42,12 @@ func TestFaults(t *testing.T) {
 			t.Errorf(format, args...)
 			c.trace.Note(format, args...)
 		}})
+		users[i].Token = c.signToken(fmt.Sprint("user-", i), time.Now().AddDate(0, 0, 30))
 	}
 	for round, end := 0, time.Now().Add(length); !t.Failed(); round++ {
+		tokens := &tokenClient{c: c, round: round}
 		run(c, users, round, func() {
+			defer tokens.start(seed)()
 			archived := make(chan struct{})
 			go func() {
 				defer close(archived)
@@ -50,6 +56,9 @@ func TestFaults(t *testing.T) {
 			c.suffer(schedule(seed, round, only(t, nodeFaults())), true)
 			<-archived
 		})
+		if !t.Failed() {
+			tokens.check()
+		}
 		if time.Now().After(end) {
 			break
 		}
