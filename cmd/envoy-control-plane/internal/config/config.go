@@ -224,7 +224,7 @@ func (c *Config) Register(flags *pflag.FlagSet) {
 	flags.Lookup("voter").NoOptDefVal = "true"
 	c.registerPlacement(flags)
 	flags.DurationVar(&c.staleAfter, "stale-after", 30*time.Second, "how long a starting node waits for quorum "+
-		"before it serves proxies from the last state on its disk; 0: wait forever")
+		"before it serves the last state on its disk; 0: proxies wait forever, and API tokens 30s")
 	flags.DurationVar(&c.finalizeAfter, "finalize-after", 0, "finalize an upgrade (raise the feature level) "+
 		"automatically once all nodes have supported the new level for this long; 0: finalize manually")
 	flags.DurationVar(&c.replaceAfter, "replace-after", 5*time.Minute, "how long a voter may be unreachable before another node is promoted to replace it; 0: forever")
