@@ -148,7 +148,7 @@ func Alarms(a *wire.Archive, now time.Time) (out []diagnosis.Finding) {
 	if a.State == wire.ArchiveDown {
 		alarm(diagnosis.ArchiveDown, "events are not being archived: %s", a.Reason)
 	} else if a.Reason != "" {
-		alarm(diagnosis.ArchiveGap, "changes may have been lost: %s; revocations among them are not repeated", a.Reason)
+		alarm(diagnosis.ArchiveGap, "changes may have been lost: %s", a.Reason)
 	}
 	if o := a.Outbox; o.MaxBytes > 0 && o.Bytes > o.MaxBytes/2 {
 		alarm(diagnosis.OutboxNearBound, "the outbox is more than half full: %d of %d bytes", o.Bytes, o.MaxBytes)
