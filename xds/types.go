@@ -108,5 +108,20 @@ func (st *stream) UsesCDS(usesLDS bool) bool {
 	if slices.ContainsFunc(row.Streams, func(s *fsmpb.Stream) bool { return !s.Aggregated }) {
 		return false
 	}
-	return slices.Contains(row.Types, fsm.TypeCluster) || len(row.Types) == 0 && usesLDS
+	if len(row.Types) == 0 {
+		return usesLDS
+	}
+	return slices.Contains(row.Types, fsm.TypeCluster) && st.asksOnlyFor(row.Types)
+}
+
+// asksOnlyFor reports whether recorded types can be those of this stream's predecessor. A proxy may divide
+// its types among several aggregated streams, and the record then has those of the last one to report.
+// st.mu is held.
+func (st *stream) asksOnlyFor(types []string) bool {
+	for url := range st.session.Subscriptions() {
+		if content.KindOf(url).Known() && !slices.Contains(types, url) {
+			return false
+		}
+	}
+	return true
 }

@@ -221,3 +221,62 @@ func TestUnknownEnvoyIsNotTakenForWarming(t *testing.T) {
 		f.wantSync("p1", 1, "SYNCED", 1)
 	})
 }
+
+// The record has the types of only one of a proxy's streams, and says nothing about the other one.
+func TestProxyWithTwoAggregatedStreamsIsNotTakenForWarming(t *testing.T) {
+	for _, order := range [][]string{{fsm.TypeCluster, fsm.TypeListener}, {fsm.TypeListener, fsm.TypeCluster}} {
+		for _, uptime := range []time.Duration{time.Second, 2 * allTypesAfter} {
+			t.Run(fmt.Sprintf("%s first, for %s", fsm.ShortType(order[0]), uptime), func(t *testing.T) {
+				simulated(t, func(t *testing.T) { reconnectTwoStreams(t, order, uptime) })
+			})
+		}
+	}
+}
+
+// reconnectTwoStreams opens one aggregated stream for each type, and replaces them after some time.
+func reconnectTwoStreams(t *testing.T, types []string, uptime time.Duration) {
+	f := newRollouts(t)
+	f.replace(cluster(t, "a", 1), listener(t, "l", 80))
+	resources := map[string]string{fsm.TypeCluster: "cluster a", fsm.TypeListener: "listener l"}
+	clients, versions := map[string]*client{}, map[string]map[string]string{}
+	for _, url := range types {
+		clients[url] = f.connectAs(adsDelta, envoyNode())
+		clients[url].subscribe(url)
+		versions[url] = clients[url].accept(resources[url]).versions
+		time.Sleep(time.Second)
+	}
+	for range 2 {
+		time.Sleep(uptime)
+		for _, c := range clients {
+			c.close()
+		}
+		for _, url := range types {
+			time.Sleep(5 * time.Second)
+			clients[url] = f.connectAs(adsDelta, envoyNode())
+			clients[url].resume(url, versions[url])
+		}
+		time.Sleep(10 * time.Second)
+		clients[fsm.TypeListener].wantNothing()
+		f.wantSync("p1", 1, "SYNCED", 1)
+	}
+}
+
+func TestWarmingProxyWithStaticListenersStaysPending(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		f := newRollouts(t)
+		f.replace(cluster(t, "a", 1))
+		c := f.connectAs(adsDelta, envoyNode())
+		c.subscribe(fsm.TypeCluster)
+		c.accept("cluster a")
+		c.subscribe(fsm.TypeEndpoints, "a")
+		time.Sleep(2 * allTypesAfter)
+		c.close()
+
+		c = f.connectAs(adsDelta, envoyNode())
+		c.resume(fsm.TypeEndpoints, map[string]string{"a": "earlier"})
+		time.Sleep(10 * time.Second)
+		if got := f.sync("p1", 1); !strings.Contains(got.WaitingFor, "warming") {
+			t.Errorf("while a cluster warms: %v", got)
+		}
+	})
+}
