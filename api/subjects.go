@@ -2,6 +2,7 @@ package api
 
 import (
 	"slices"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -24,6 +25,7 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/sites"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
+	"github.com/org/envoy-control-plane/internal/orphan"
 )
 
 // subjects has one service for each package that serves a part of the API. Each service depends only
@@ -65,7 +67,7 @@ func (s *Server) newSubjects() *subjects {
 	x.agents = agents.New(node, agents.Deps{NewToken: joinTokensOf(deps.Enrolment)})
 	x.proxies = proxies.New(node, proxies.Deps{
 		Agents: x.agents, Resources: deps.Resources, Translations: translations, SiteLists: siteLists,
-		Linter: linter, DefaultPoll: cfg.DefaultPoll,
+		Linter: linter, DefaultPoll: cfg.DefaultPoll, Downtime: orphan.Downtime{From: cfg.PreviousEnd, To: time.Now()},
 	})
 	x.pipeline = pipeline.New(node, pipeline.Deps{
 		Traffic: x.traffic, Resources: deps.Resources, Translations: translations, SiteLists: siteLists,

@@ -145,6 +145,9 @@ type FleetStatus struct {
 	// Missing names nodes that did not answer; their proxies count as
 	// pending.
 	Missing []MissingNode `json:"missing,omitempty"`
+	// Reconnecting counts the pending proxies that no node reports, because their node has stopped or
+	// does not answer. Each is awaited for about a minute.
+	Reconnecting int `json:"reconnecting,omitempty"`
 	// Orphaned names the first 100 proxies that lost their node, have not reconnected and are no longer
 	// pending. They count as disconnected, but may still serve an older revision.
 	Orphaned []string `json:"orphaned,omitempty"`

@@ -1,6 +1,6 @@
 // Package orphan identifies proxies that have lost their control plane node and have not reached
-// another one. They may still serve an old configuration, so fleet status and stability wait for them
-// while a node is down.
+// another one. They may still serve an old configuration, so a fleet's status waits for them. So does
+// stability, while a node is down.
 package orphan
 
 import (
@@ -32,4 +32,22 @@ func PendingUntil(p *fsmpb.Proxy) time.Time {
 		return left.Add(Wait)
 	}
 	return time.Time{}
+}
+
+// Downtime is the time between a node's previous process and its present one.
+type Downtime struct {
+	// From is the previous process's last sign of life, or long ago if there is none.
+	From time.Time
+	To   time.Time
+}
+
+// PendingUntil is like the function of that name, but starts the wait again for a proxy that lost its node
+// as the downtime began. That proxy may have had no other node to connect to.
+func (d Downtime) PendingUntil(p *fsmpb.Proxy) time.Time {
+	until := PendingUntil(p)
+	leftWithNode := time.Unix(0, p.GetChangedAt()).Sub(d.From).Abs() < Wait
+	if again := d.To.Add(Wait); !until.IsZero() && leftWithNode && again.After(until) {
+		return again
+	}
+	return until
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
+	"github.com/org/envoy-control-plane/internal/orphan"
 )
 
 // Deps are the dependencies of a [Service].
@@ -22,6 +23,8 @@ type Deps struct {
 	Linter       *lint.Linter
 	// DefaultPoll is the polling interval of requests that wait.
 	DefaultPoll time.Duration
+	// Downtime is the last one of this node.
+	Downtime orphan.Downtime
 }
 
 // Service serves proxies and a fleet's status.
