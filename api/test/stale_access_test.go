@@ -185,8 +185,8 @@ func TestNoRouteActsForARevokedToken(t *testing.T) {
 	forEachGuardedRoute(t, func(t *testing.T, r accessRig, route api.Route) {
 		r.revokeElsewhere()
 		got := r.sendSample(route)
-		isLocalRead := route.Method == http.MethodGet && route.Operation != "getSnapshot" || route.Operation == "explainRequest"
-		if !isLocalRead {
+		isRead := route.Method == http.MethodGet || route.Operation == "explainRequest"
+		if !isRead || route.Operation == "getSnapshot" || route.Operation == "listRequests" {
 			got.refused(wire.CodeUnauthenticated)
 		}
 		if effects := r.follower.sideEffects(); len(effects) > 0 {
@@ -370,6 +370,13 @@ func (a *periodArchive) Changes(ctx context.Context, tenant string, q wire.Repor
 	return a.FakeArchive.Changes(ctx, tenant, q)
 }
 
+func (a *periodArchive) Proxies(
+	ctx context.Context, tenant string, q wire.ReportQuery,
+) (*wire.Report[wire.ReportedProxies], error) {
+	a.until = q.Until
+	return a.FakeArchive.Proxies(ctx, tenant, q)
+}
+
 func (a *periodArchive) Revision(_ context.Context, _, _ string, n uint64) (*fsm.Revision, error) {
 	return fsm.NewRevision(&fsmpb.Revision{Revision: n, At: time.Now().UnixNano()}, nil), nil
 }
@@ -399,6 +406,11 @@ func TestCutOffNodeShowsNoNewerArchivedEntry(t *testing.T) {
 		if r.get(path + "?until=" + earlier.Format(time.RFC3339Nano)).is(200); !archive.until.Equal(earlier) {
 			t.Errorf("%s ends at %s instead of the requested %s", path, archive.until, earlier)
 		}
+	}
+	// This report sums up whole days, even if its period ends earlier.
+	r.get(tenant + "/reports/proxies?until=" + last.UTC().Format(time.RFC3339Nano)).is(200)
+	if midnight := last.Add(time.Microsecond).Truncate(24 * time.Hour); archive.until.After(midnight) {
+		t.Errorf("the report of proxies ends at %s", archive.until)
 	}
 	r.get(tenant + "/reports/changes?since=" + last.Add(time.Hour).UTC().Format(time.RFC3339)).refused(wire.CodeUnavailable)
 	r.get(newRevision).refused(wire.CodeNoLeader)

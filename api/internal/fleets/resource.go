@@ -191,6 +191,6 @@ func (s *Service) isBeyondState(c *rest.Call, st *fsm.State, r *fsm.Revision) bo
 	if r.Info.GetAt() <= st.Stamp() {
 		return false
 	}
-	_, isLimited := s.node.ArchiveUntil(c, time.Time{})
-	return isLimited
+	_, isCutOff := s.node.ArchiveEnd(c)
+	return isCutOff
 }

@@ -37,7 +37,7 @@ func (s *Service) audit(c *rest.Call, st *fsm.State) (any, error) {
 	if q.Until, err = c.QueryTime("until"); err != nil {
 		return nil, err
 	}
-	q.Until, _ = s.node.ArchiveUntil(c, q.Until)
+	q.Until = s.limitEntries(c, q.Until)
 	out, err := s.deps.Archive.Audit(c.Ctx, q)
 	if err != nil {
 		return nil, s.node.ArchiveError(c, err)

@@ -73,7 +73,7 @@ const maxHistory = 5 * time.Second
 // comes from the state, unless only the archive can have what is asked for.
 func (s *Service) archivedHistory(c *rest.Call, st *fsm.State, q wire.HistoryQuery) (*wire.History, error) {
 	ctx, tenant := c.Ctx, c.Param("tenant")
-	q.Until, _ = s.node.ArchiveUntil(c, q.Until)
+	q.Until = s.limitEntries(c, q.Until)
 	if s.deps.Archive.Status().State != wire.ArchiveOK {
 		limited, cancel := context.WithTimeout(ctx, maxHistory)
 		defer cancel()

@@ -1,7 +1,6 @@
 package history
 
 import (
-	"time"
 	"context"
 
 	"github.com/org/envoy-control-plane/api/internal/problem"
@@ -36,7 +35,7 @@ func reporting[T any](
 		if q.Until, err = c.QueryTime("until"); err != nil {
 			return nil, err
 		}
-		if err := s.limitReport(c, &q); err != nil {
+		if err := s.limitReport(c, kind, &q); err != nil {
 			return nil, err
 		}
 		out, err := ask(s.deps.Archive, c.Ctx, c.Param("tenant"), q)
@@ -48,18 +47,6 @@ func reporting[T any](
 		}
 		return out, nil
 	})
-}
-
-// limitReport applies [rest.Node.ArchiveUntil]. Unlike a list of entries, a report cannot have an empty
-// period, and its cursor may carry the period of the first page.
-func (s *Service) limitReport(c *rest.Call, q *wire.ReportQuery) error {
-	until, isLimited := s.node.ArchiveUntil(c, q.Until)
-	if isLimited && (q.Cursor != "" || !q.Since.Before(until)) {
-		return problem.New(wire.CodeUnavailable, "this node is cut off, and reports nothing after %s; "+
-			"use another node, or ask for a period that ends earlier", until.Format(time.RFC3339))
-	}
-	q.Until = until
-	return nil
 }
 
 // reportMetrics is a report that needs a name.

@@ -43,6 +43,9 @@ func (s *Service) listRequests(c *rest.Call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := s.node.ConfirmCaller(c, rest.QuorumOptional); err != nil { // the other nodes' entries are current
+		return nil, err
+	}
 	if err := c.Reserve(loggedRequestCost * p.Limit); err != nil {
 		return nil, err
 	}

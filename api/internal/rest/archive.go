@@ -1,9 +1,9 @@
 package rest
 
 import (
-	"time"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/internal/problem"
 	"github.com/org/envoy-control-plane/api/wire"
@@ -33,24 +33,19 @@ func (n *Node) ArchiveErrorFor(ctx context.Context, requestID string, err error)
 	return problem.New(wire.CodeArchiveUnavailable, "the archive database is unavailable")
 }
 
-// ArchiveUntil returns the end of the period that a call may read from the archive, and whether that is
-// earlier than the requested one. The zero time means no limit.
+// ArchiveEnd reports whether this node is cut off, and if so, returns the exclusive end of the period
+// that a call may read from the archive.
 //
-// Other nodes keep filling the archive while this one is cut off, and the caller may have been revoked
-// meanwhile. So unless the leader confirms this node's state, the period ends with that state.
-func (n *Node) ArchiveUntil(c *Call, requested time.Time) (until time.Time, isLimited bool) {
+// Other nodes keep filling the archive, and the caller may have been revoked meanwhile. So unless the
+// leader confirms this node's state, the period ends with that state.
+func (n *Node) ArchiveEnd(c *Call) (end time.Time, isCutOff bool) {
 	if !n.IsStale() {
 		ctx, cancel := context.WithTimeout(c.Ctx, MaxAccessWait)
 		defer cancel()
 		if _, err := n.ConfirmedState(ctx); err == nil {
-			return requested, false
+			return time.Time{}, false
 		}
 	}
-	// The end is exclusive, and Postgres stores microseconds.
-	end := Time(n.State().Stamp()).Truncate(time.Microsecond).Add(time.Microsecond)
-	if !requested.IsZero() && requested.Before(end) {
-		return requested, false
-	}
 	c.Writer.Header().Set(wire.HeaderStale, "true")
-	return end, true
+	return Time(n.State().Stamp()).Truncate(time.Microsecond).Add(time.Microsecond), true // Postgres stores microseconds
 }
