@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +74,7 @@ func (s *simulation) voterRegions() string {
 	}
 	var regions []string
 	for _, id := range voterIDs(n.rt.Load().servers()) {
-		regions = append(regions, s.hosts[slices.Index(s.ids(), nodeOf(id))].config().Region)
+		regions = append(regions, cmp.Or(s.hosts[slices.Index(s.ids(), nodeOf(id))].config().Region, "-"))
 	}
 	slices.Sort(regions)
 	return strings.Join(regions, " ")
@@ -159,6 +160,28 @@ func TestRollingRestartsAddAndChangeRegions(t *testing.T) {
 			func() error { return s.awaitVotersIn("a a b b c") },
 			func() error { return s.staysQuiet(10 * time.Second) },
 		)
+	})
+}
+
+func TestRestartsWithoutARegion(t *testing.T) {
+	plan, layout := regionalPlan("a a a b c")
+	scenarioWith(t, plan, func(s *simulation) error {
+		steps := []func() error{func() error { return s.awaitVotersIn("a b c") }}
+		// Region a keeps a node, so the voters stay in three regions.
+		for host := range 2 {
+			steps = append(steps,
+				func() error { return layout.restartAs(s, host, "-") },
+				func() error { return s.awaitVotersIn("a b c") },
+				func() error { return s.staysQuiet(time.Minute) },
+			)
+		}
+		return inOrder(append(steps,
+			func() error { return layout.restartAs(s, 2, "-") },
+			func() error { return s.awaitVotersIn("- - - b c") },
+			func() error { return layout.restartAs(s, 3, "-") },
+			func() error { return layout.restartAs(s, 4, "-") },
+			func() error { return s.awaitVotersIn("- - - - -") },
+		)...)
 	})
 }
 

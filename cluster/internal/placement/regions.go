@@ -8,33 +8,51 @@ import (
 
 // These rules of Plan keep any one region from holding a quorum. They count the votes of servers
 // that are down, so an outage changes neither the rules that apply nor the number of voters.
+//
+// A node without a region may be in any of them. It gets a vote only if nothing else can replace a
+// failed voter, and hands its vote to a node with a region where possible. The voters are never
+// reduced on its account, because it may well be in a harmless place.
 
 // minRegions is the number of regions from which a cluster can survive the loss of any of them.
 const minRegions = 3
 
-// spansRegions reports whether voters are placed by region: every member has a region, and enough
-// regions have a node that may vote. A non-voter that is down is ignored, because a node that has
-// just joined has not reported its region yet.
+// spansRegions reports whether voters are placed by region: enough regions have a node that may vote.
+// A non-voter that is down may be unwilling to vote. It counts only beside a node without a region,
+// which may have taken its vote. Whether that node votes must not matter, or the rules would alternate.
 func (l serverList) spansRegions() bool {
+	hasSubstitute := slices.ContainsFunc(l, func(s Server) bool { return s.lacksRegion() && (s.Alive || s.Voter) })
 	regions := map[string]bool{}
 	for _, s := range l {
-		if !s.Voter && !s.Alive {
-			continue
+		mayVote := s.Willing
+		if !s.Alive {
+			mayVote = s.Voter || hasSubstitute
 		}
-		if s.Region == "" {
-			return false
-		}
-		if s.Willing || !s.Alive {
+		if mayVote && !s.lacksRegion() {
 			regions[s.Region] = true
 		}
 	}
 	return len(regions) >= minRegions
 }
 
+func (s Server) lacksRegion() bool { return s.Region == "" }
+
+// candidatesByRegion divides the candidates into those with a region and those without.
+func (l serverList) candidatesByRegion() (with, without []Server) {
+	for _, s := range l.candidates() {
+		if s.lacksRegion() {
+			without = append(without, s)
+		} else {
+			with = append(with, s)
+		}
+	}
+	return with, without
+}
+
 // growAcrossRegions promotes a node if that leads to the next odd number of voters. Three voters
-// are always better than fewer, but five only if no region holds a quorum of them.
+// are always better than fewer, but five only if no region can hold a quorum of them.
 func (l serverList) growAcrossRegions() Step {
-	voters, ready := l.voterSet(), l.candidates()
+	voters := l.voterSet()
+	ready, _ := l.candidatesByRegion()
 	needed := 1 + len(voters)%2
 	hasUnwilling := slices.ContainsFunc(voters, func(s Server) bool { return s.Alive && !s.Willing })
 	if len(voters) >= maxVoters || len(ready) < needed || hasUnwilling {
@@ -45,10 +63,17 @@ func (l serverList) growAcrossRegions() Step {
 	if needed == 2 {
 		grown = grown.with(grown.bestAddition(voterSet(ready).without(first)))
 	}
-	if region := grown.crowdedRegion(); region != "" && len(grown) == maxVoters {
-		return Step{Why: fmt.Sprintf("%d voters would give region %s a quorum; more nodes are needed in other regions", maxVoters, region)}
+	region, votes := grown.largestRegion()
+	unknown := grown.withoutRegion()
+	switch {
+	case len(grown) < maxVoters || votes+len(unknown) <= maxVoters/2:
+		return Step{Promote, first.ServerID, "enough nodes are available for a larger, odd number of voters"}
+	case slices.ContainsFunc(voters, func(s Server) bool { return s.Failed }):
+		return Step{} // the advice of replaceAcrossRegions is more urgent
+	case votes <= maxVoters/2:
+		return Step{Why: fmt.Sprintf("%d voters could give region %s a quorum, because %s has no region", maxVoters, region, NodeOf(unknown[0].ServerID))}
 	}
-	return Step{Promote, first.ServerID, "enough nodes are available for a larger, odd number of voters"}
+	return Step{Why: fmt.Sprintf("%d voters would give region %s a quorum; more nodes are needed in other regions", maxVoters, region)}
 }
 
 // demoteSurplus completes a change that has left one voter too many. Availability comes first: a
@@ -83,7 +108,8 @@ func (l serverList) demoteSurplus() Step {
 // replaceAcrossRegions is like replaceVoters, but no replacement adds a vote to a region that would
 // then hold a quorum. demoteSurplus completes the replacement.
 func (l serverList) replaceAcrossRegions() Step {
-	voters, ready, wait := l.voterSet(), l.candidates(), Step{}
+	voters, wait := l.voterSet(), Step{}
+	ready, lastResort := l.candidatesByRegion()
 	if hasSurplus(len(voters)) {
 		return Step{}
 	}
@@ -92,6 +118,9 @@ func (l serverList) replaceAcrossRegions() Step {
 		allowed := slices.DeleteFunc(slices.Clone(ready), func(c Server) bool {
 			return c.Region != s.Region && rest.with(c).crowdedRegion() == c.Region
 		})
+		if len(allowed) == 0 && s.Failed {
+			allowed = lastResort
+		}
 		switch {
 		case len(allowed) > 0:
 			return Step{Promote, rest.bestAddition(allowed).ServerID, fmt.Sprintf("to replace %s, which %s", node, s.whyReplaced())}
@@ -113,7 +142,8 @@ func (l serverList) replaceAcrossRegions() Step {
 // demoteSurplus completes the exchange. The spread improves each time, so the process terminates.
 // It does nothing unless all voters are alive.
 func (l serverList) balanceRegions() Step {
-	voters, ready := l.voterSet(), l.candidates()
+	voters := l.voterSet()
+	ready, _ := l.candidatesByRegion()
 	isUnsettled := func(s Server) bool { return !s.Alive || !s.Willing || l.hasTwin(s) }
 	isComplete := len(voters) == minRegions || len(voters) == maxVoters
 	if !isComplete || len(ready) == 0 || slices.ContainsFunc(voters, isUnsettled) {
@@ -138,7 +168,7 @@ func (l serverList) shrinkCrowdedRegion() Step {
 	voters := l.voterSet()
 	region := voters.crowdedRegion()
 	if len(voters) != maxVoters || region == "" || len(voters.byRegion()) < minRegions {
-		return Step{Why: l.missing()}
+		return Step{Why: l.missingAcrossRegions()}
 	}
 	for _, s := range l {
 		if !s.Alive || !s.CaughtUp || l.hasTwin(s) {
@@ -149,6 +179,14 @@ func (l serverList) shrinkCrowdedRegion() Step {
 	slices.Reverse(crowd) // the highest id, if all else is equal
 	s := slices.MinFunc(crowd, func(a, b Server) int { return compareBool(a.Preferred, b.Preferred) })
 	return Step{Demote, s.ServerID, fmt.Sprintf("region %s holds a quorum of %d voters", region, maxVoters)}
+}
+
+// missingAcrossRegions is like missing, but names a node that does not vote for lack of a region.
+func (l serverList) missingAcrossRegions() string {
+	if _, without := l.candidatesByRegion(); len(without) > 0 && l.voters() < maxVoters {
+		return NodeOf(without[0].ServerID) + " has no region, so it votes only to replace a failed voter"
+	}
+	return l.missing()
 }
 
 // voterSet is the present or a possible set of voters. Its methods do not modify it.
@@ -164,20 +202,36 @@ func (v voterSet) without(s Server) voterSet {
 	return slices.DeleteFunc(slices.Clone(v), func(o Server) bool { return o.ServerID == s.ServerID })
 }
 
+// withoutRegion returns the voters that have no region.
+func (v voterSet) withoutRegion() voterSet {
+	return slices.DeleteFunc(slices.Clone(v), func(s Server) bool { return !s.lacksRegion() })
+}
+
+// byRegion counts the voters that have a region.
 func (v voterSet) byRegion() map[string]int {
 	votes := map[string]int{}
 	for _, s := range v {
-		votes[s.Region]++
+		if !s.lacksRegion() {
+			votes[s.Region]++
+		}
 	}
 	return votes
 }
 
-// crowdedRegion returns the region that holds a quorum, "" for none.
-func (v voterSet) crowdedRegion() string {
-	for region, votes := range v.byRegion() {
-		if votes > len(v)/2 {
-			return region
+// largestRegion returns the region with the most votes, or the first by name of several.
+func (v voterSet) largestRegion() (region string, votes int) {
+	for name, n := range v.byRegion() {
+		if n > votes || n == votes && name < region {
+			region, votes = name, n
 		}
+	}
+	return region, votes
+}
+
+// crowdedRegion returns the region that is known to hold a quorum, "" for none.
+func (v voterSet) crowdedRegion() string {
+	if region, votes := v.largestRegion(); votes > len(v)/2 {
+		return region
 	}
 	return ""
 }
@@ -198,12 +252,16 @@ func (v voterSet) neighbors() (inRegion, inZone int) {
 	return inRegion, inZone
 }
 
-// compareSpread is negative if v is spread more evenly than another set of the same size. Regions
-// matter more than zones.
+// compareSpread is negative if v is spread more evenly than another set of the same size. A
+// region's quorum matters most, then voters without a region, then regions, and then zones.
 func (v voterSet) compareSpread(other voterSet) int {
 	inRegion, inZone := v.neighbors()
 	otherInRegion, otherInZone := other.neighbors()
-	return cmp.Or(cmp.Compare(inRegion, otherInRegion), cmp.Compare(inZone, otherInZone))
+	return cmp.Or(
+		compareBool(v.crowdedRegion() != "", other.crowdedRegion() != ""),
+		cmp.Compare(len(v.withoutRegion()), len(other.withoutRegion())),
+		cmp.Compare(inRegion, otherInRegion),
+		cmp.Compare(inZone, otherInZone))
 }
 
 // bestAddition returns the candidate that spreads the votes most evenly. There must be at least

@@ -1,8 +1,10 @@
 package placement
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -37,12 +39,12 @@ func atRest(t *testing.T, servers []Server) []Server {
 	return servers
 }
 
-// voterZones returns the sorted zones of the voters.
+// voterZones returns the sorted zones of the voters, with "?" for none.
 func voterZones(servers []Server) string {
 	var zones []string
 	for _, s := range servers {
 		if s.Voter {
-			zones = append(zones, s.Zone)
+			zones = append(zones, cmp.Or(s.Zone, "?"))
 		}
 	}
 	slices.Sort(zones)
@@ -60,13 +62,29 @@ func TestPlanAcrossRegions(t *testing.T) {
 		{"La Va Vb Vb Vc Nd", "a a b c d", ""},
 		{"La Va Va Vb Vb Vc Vc", "a a b b c", ""}, // bootstrapped with seven
 		{"La1 Va1 Vb1 Vb2 Vc1 Na2", "a1 a2 b1 b2 c1", ""},
+		// Nodes without a region, whose zone is empty too.
+		{"La Va Va Vb Vc N-", "a b c", "5 voters would give region a a quorum"},
+		{"La Vb Vc Na N", "a b c", "n5 has no region"},
+		{"La Vb Vc N N", "a b c", "n4 has no region"},
+		{"La Vb Vc Na Nb N", "a a b b c", ""},
+		{"V Lb Vc Na Na", "a b c", "n1 has no region"},
+		{"L Vb Vc Na Na", "? b c", "5 voters could give region a a quorum, because n1 has no region"},
+		{"La Va Vb V Vc", "? a a b c", ""},
+		{"La Va Vb V Vc Na", "? a a b c", ""},
+		{"La Va Vb V Vc Nb", "a a b b c", ""},
+		{"La Vb vcx N Nc", "a b c", "n4 has no region"},
+		{"La Vb vcx N", "? a b", ""},
+		{"La Vb vcx N Na Na", "? a b", "would give region a a quorum"},
+		{"La Vb Nc V Na Na", "a b c", "would give region a a quorum"},
+		{"La Vb vc N", "a b c", "n4 has no region"},
 		// Not by region.
-		{"La Va Va Vb Vc N-", "a a a b c", ""},
+		{"La Va Vb N N", "? ? a a b", ""},
 		{"La Va Va Vb Vb", "a a a b b", ""},
 		{"La Va Va Vb Vb Nc-", "a a a b b", ""},
 		// Outages.
 		{"La Vb vc Na Na", "a b c", "would give region a a quorum"},
 		{"La Vb vcx Na", "a b c", "n3 has failed, but replacing it would give region a a quorum"},
+		{"La Vb vcx Na Na", "a b c", "if it is lost for good, remove it"},
 		{"La Vb vcx Nc", "a b c", ""},
 		{"La Vb vcx Na Nd", "a a b c d", "n3 has failed"},
 		{"La Va Vb Vb vcx Na Nb", "a a b b c", "n5 has failed, but"},
@@ -81,7 +99,7 @@ func TestPlanAcrossRegions(t *testing.T) {
 	} {
 		servers := atRest(t, inRegions(c.servers))
 		due := Plan(servers)
-		if got := strings.TrimSpace(voterZones(servers)); got != c.voters || !strings.Contains(due.Why, c.why) {
+		if got := voterZones(servers); got != c.voters || !strings.Contains(due.Why, c.why) {
 			t.Errorf("%s: the voters are %q, and the plan is %q", c.servers, got, due.Why)
 		}
 	}
@@ -105,13 +123,11 @@ func TestPlanWithoutRegionsIsUnchanged(t *testing.T) {
 		for {
 			s := Plan(servers)
 			fmt.Fprintln(digest, s.Change, s.ServerID, s.Why)
-			// Neither two regions nor a voter without one make a difference.
+			// Two regions make no difference, whether or not all nodes have one.
 			two, partial := slices.Clone(servers), slices.Clone(servers)
-			for i, server := range servers {
+			for i := range servers {
 				two[i].Region = fmt.Sprint(i % 2)
-				if !server.Leader {
-					partial[i].Region = fmt.Sprint(i % 3)
-				}
+				partial[i].Region = []string{"a", "b", ""}[i%3]
 			}
 			if Plan(two) != s || Plan(partial) != s {
 				t.Fatalf("regions change %q: %+v", s.String(), servers)
@@ -137,7 +153,9 @@ func TestPlanAcrossRegionsComesToRest(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 5))
 		servers := randomStatuses(rng)
 		for i := range servers {
-			servers[i].Region = randomRegion(rng)
+			if seed%2 == 0 || rng.IntN(4) > 0 {
+				servers[i].Region = randomRegion(rng)
+			}
 			servers[i].Preferred = rng.IntN(4) == 0
 		}
 		s := Plan(servers)
@@ -220,4 +238,65 @@ func TestOutagesKeepTheVotersSpread(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The nodes get their regions one by one, and then lose them again, both in a random order.
+func TestRegionsAreAddedAndRemovedNodeByNode(t *testing.T) {
+	for seed := range short.Count(uint64(2000)) {
+		rng := rand.New(rand.NewPCG(seed, 7))
+		var (
+			servers []Server
+			regions []string
+		)
+		for i := range 3 + rng.IntN(7) {
+			regions = append(regions, randomRegion(rng))
+			servers = append(servers, Server{
+				ServerID: fmt.Sprintf("n%d/1", i), Voter: i == 0, Leader: i == 0, Alive: true, Willing: true, CaughtUp: true,
+			})
+		}
+		servers = atRest(t, servers)
+		withoutRegions := serverList(servers).voters()
+		for _, i := range rng.Perm(len(servers)) {
+			servers = withRegion(t, servers, i, regions[i])
+		}
+		if want := wantedVoters(regions); want > 0 {
+			requireSpread(t, "with all regions", servers, want)
+		}
+		for _, i := range rng.Perm(len(servers)) {
+			servers = withRegion(t, servers, i, "")
+		}
+		if voters := serverList(servers).voters(); voters != withoutRegions {
+			t.Fatalf("%d voters without regions, want %d: %+v", voters, withoutRegions, servers)
+		}
+	}
+}
+
+// withRegion changes the region of one healthy server, and applies the plan. While three regions remain, no
+// node without one may get a vote, and none of them may hold a quorum.
+func withRegion(t *testing.T, servers []Server, changed int, region string) []Server {
+	t.Helper()
+	servers[changed].Region = region
+	next := atRest(t, servers)
+	if voters := serverList(next).voters(); voters != 3 && voters != maxVoters {
+		t.Fatalf("%d voters: %+v", voters, next)
+	}
+	nodes, votes := map[string]int{}, map[string]int{}
+	promoted := false
+	for i, s := range next {
+		if s.Region == "" {
+			promoted = promoted || s.Voter && !servers[i].Voter
+			continue
+		}
+		nodes[s.Region]++
+		if s.Voter {
+			votes[s.Region]++
+		}
+	}
+	if len(nodes) < minRegions {
+		return next
+	}
+	if promoted || 2*slices.Max(slices.Collect(maps.Values(votes))) > serverList(next).voters() {
+		t.Fatalf("%+v became %+v", servers, next)
+	}
+	return next
 }
