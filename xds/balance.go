@@ -81,12 +81,16 @@ func reconnecting(loads []Load) bool {
 	})
 }
 
-// streamsToMove returns how many streams a node should move away now, to even out the loads.
+// streamsToMove returns how many streams a node should move away now, to even out the loads of its region.
 func streamsToMove(loads []Load, self string) int {
 	if reconnecting(loads) {
 		return 0
 	}
-	loads = balancedWith(loads, self)
+	return excess(balancedWith(loads, self), self)
+}
+
+// excess returns how many streams a node should move to the other nodes of a list in this interval.
+func excess(loads []Load, self string) int {
 	others := false
 	own := 0
 	for _, l := range loads {
@@ -131,8 +135,9 @@ func (b *balancer) run(ctx context.Context) {
 		now := time.Now()
 		b.resetTries(loads, now)
 		if !b.server.draining.Load() && !b.server.handover.active.Load() {
-			// Both kinds of moves lower this node's load, and they share one rate.
+			// All kinds of moves lower this node's load, and they share one rate.
 			moved := b.moveToRegions(loads, now)
+			moved += b.moveMatching(excessAcrossRegions(loads, self)-moved, now, b.lacksHome)
 			b.move(streamsToMove(loads, self)-moved, now)
 		}
 		b.server.metrics.fairShare.Set(float64(fairShare(balancedWith(loads, self))))
@@ -140,25 +145,34 @@ func (b *balancer) run(ctx context.Context) {
 	}
 }
 
-// move ends about n streams. All streams of a proxy are moved together.
+// move ends about n streams of any proxies.
 func (b *balancer) move(n int, now time.Time) {
+	b.moveMatching(n, now, func(*stream) bool { return true })
+}
+
+// moveMatching ends about n streams that match, and returns their number. All streams of a proxy are
+// moved together.
+func (b *balancer) moveMatching(n int, now time.Time, match func(*stream) bool) (moved int) {
 	maps.DeleteFunc(b.movedAt, func(_ proxyKey, at time.Time) bool { return now.Sub(at) > stickyFor })
 	if n <= 0 {
-		return
+		return 0
 	}
 	peers := map[string]struct{}{}
-	defer b.server.conns.closeSoon(peers)
-	for key, streams := range b.proxies(func(*stream) bool { return true }) {
-		if n <= 0 {
-			return
+	for key, streams := range b.proxies(match) {
+		if moved >= n {
+			break
 		}
 		if _, sticky := b.movedAt[key]; sticky || !settled(streams, now) || b.rollingOut(streams[0].id) {
 			continue
 		}
 		b.movedAt[key] = now
 		b.end(streams, errMoved(), peers)
-		n -= len(streams)
+		moved += len(streams)
 	}
+	if moved > 0 {
+		b.server.conns.closeSoon(peers)
+	}
+	return moved
 }
 
 // proxies returns the open streams that match, by proxy.

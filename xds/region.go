@@ -71,6 +71,26 @@ func balancedWith(loads []Load, self string) []Load {
 	return slices.DeleteFunc(slices.Clone(loads), func(l Load) bool { return l.Region != region })
 }
 
+// excessAcrossRegions is like streamsToMove, but for the share of the whole cluster. It is 0 for a node
+// without a region, for which the two are the same.
+func excessAcrossRegions(loads []Load, self string) int {
+	if regionOf(loads, self) == "" || reconnecting(loads) {
+		return 0
+	}
+	return excess(loads, self)
+}
+
+// lacksHome reports whether a proxy has no region with an open node. Only such proxies are balanced
+// across regions. moveToRegions moves only the others, so neither undoes the other's moves.
+func (b *balancer) lacksHome(st *stream) bool {
+	for _, region := range b.open {
+		if region != "" && region == st.region() {
+			return false
+		}
+	}
+	return true
+}
+
 // roomInOtherRegions returns how many more streams the open nodes of each other region can take. It
 // omits the regions that can take none. A node without a region gets no result, because it may be in
 // any of them.

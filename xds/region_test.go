@@ -1,6 +1,7 @@
 package xds
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -103,6 +104,69 @@ func TestNodesOfARegionShareItsProxies(t *testing.T) {
 		w.wantHome(time.Minute)
 		if got := w.streams(); got[0] > 25+minMargin || got[0] < 25 {
 			t.Errorf("the nodes have %v streams", got)
+		}
+	})
+}
+
+func TestProxiesWithoutAHomeAreBalancedAcrossRegions(t *testing.T) {
+	t.Parallel()
+	for name, region := range map[string]string{"no region": "", "a region without nodes": "sa"} {
+		t.Run(name, func(t *testing.T) {
+			simulated(t, func(t *testing.T) {
+				w := newWorld(t, "eu", "us", "ap")
+				w.nodes[1].SetDraining(true, time.Second)
+				w.nodes[2].SetDraining(true, time.Second)
+				w.add(90, region, inTurn(0, 1, 2))
+				time.Sleep(10 * time.Second)
+				w.nodes[1].SetDraining(false, 0)
+				w.nodes[2].SetDraining(false, 0)
+				time.Sleep(3 * time.Minute)
+				if got := w.streams(); slices.Max(got) > 30+minMargin {
+					t.Errorf("the nodes have %v streams", got)
+				}
+				if n := w.movesIn(2 * stickyFor); n != 0 {
+					t.Errorf("%d more moves", n)
+				}
+			})
+		})
+	}
+}
+
+// The first region's nodes stay above the cluster's share, even after the proxies without a home have left.
+func TestBalancingAcrossRegionsLeavesProxiesAtHome(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		w := newWorld(t, "eu", "us", "ap")
+		w.add(45, "eu", inTurn(0, 1, 2))
+		w.add(15, "", inTurn(0, 1, 2))
+		w.add(10, "us", inTurn(0, 2, 1))
+		time.Sleep(3 * time.Minute)
+		if got := w.streams(); got[0] != 45 || w.away() != 15 {
+			t.Errorf("%d proxies are away, and the nodes have %v streams", w.away(), got)
+		}
+		if n := w.movesIn(2 * stickyFor); n != 0 {
+			t.Errorf("%d more moves", n)
+		}
+		w.lock.Lock()
+		defer w.lock.Unlock()
+		if slices.ContainsFunc(w.proxies[:45], func(p *roamer) bool { return p.moves > 0 }) {
+			t.Error("a proxy was moved out of its region")
+		}
+	})
+}
+
+// Moves within a region, to a region and across regions all end, also after a region's outage.
+func TestAllKindsOfMovesComeToRest(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		w := newWorld(t, "eu", "eu", "us", "ap")
+		w.add(40, "eu", inTurn(0, 1, 2, 3))
+		w.add(30, "us", inTurn(0, 1, 2, 3))
+		w.add(30, "", inTurn(0, 1, 2, 3))
+		for _, isDown := range []bool{false, true, false} {
+			w.nodes[2].SetDraining(isDown, time.Second)
+			time.Sleep(stickyFor + 3*time.Minute)
+			if n := w.movesIn(stickyFor + time.Minute); n != 0 || !isDown && w.away() != 30 {
+				t.Fatalf("%d more moves, %d proxies are away, and the nodes have %v streams", n, w.away(), w.streams())
+			}
 		}
 	})
 }
