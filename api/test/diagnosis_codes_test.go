@@ -56,8 +56,13 @@ var problemCases = map[diagnosis.Code]problemCase{
 	diagnosis.QuorumInOneLocation: {"note", "cluster", func(x *installation) {
 		x.report.Nodes[0].Voter = true
 		x.report.Nodes[0].Region = "eu"
+		x.report.Nodes[1].Region = "eu"
 		x.get(problemsPath).lists()
 		x.report.Nodes[1].Region = "us"
+	}},
+	diagnosis.NodesWithoutRegion: {"note", "cluster", func(x *installation) {
+		x.report.Nodes[0].Region = "eu"
+		x.report.Nodes[1].Reachable = true
 	}},
 	diagnosis.NotChecked: {"note", "cluster", func(x *installation) {
 		x.nodes["n2"] = diagnosis.Node{Older: true}

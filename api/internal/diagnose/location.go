@@ -9,11 +9,33 @@ import (
 	"github.com/org/envoy-control-plane/internal/diagnosis"
 )
 
-// checkLocations notes a region or zone that holds a quorum although the nodes span several.
+// checkLocations notes a region or zone that holds a quorum although the nodes span several, and
+// nodes that lack a region although others have one.
 func (k *checkup) checkLocations(report *fsmpb.ClusterReport) {
 	if cause := quorumInOneLocation(report.GetNodes()); cause != "" {
 		k.Add(diagnosis.QuorumInOneLocation, diagnosis.Cluster(), cause, showCluster)
 	}
+	if cause := nodesWithoutRegion(report.GetNodes()); cause != "" {
+		k.Add(diagnosis.NodesWithoutRegion, diagnosis.Cluster(), cause, showCluster)
+	}
+}
+
+// nodesWithoutRegion returns the cause of the note, "" for none. It does not name an unreachable node,
+// whose region may merely be unknown.
+func nodesWithoutRegion(nodes []*fsmpb.NodeReport) string {
+	var without []string
+	anyHasRegion := false
+	for _, n := range nodes {
+		if n.GetRegion() != "" {
+			anyHasRegion = true
+		} else if n.GetReachable() {
+			without = append(without, n.GetId())
+		}
+	}
+	if !anyHasRegion || len(without) == 0 {
+		return ""
+	}
+	return "only some nodes have a region, so one region may hold a quorum unnoticed; set --region on " + strings.Join(without, ", ")
 }
 
 // quorumInOneLocation returns the cause of the note, "" for none. It names the smallest location

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -36,6 +37,25 @@ func TestQuorumInOneLocation(t *testing.T) {
 			reports = append(reports, &fsmpb.NodeReport{Region: region, Zone: zone, Voter: !nonVoter})
 		}
 		if got := quorumInOneLocation(reports); !strings.HasPrefix(got, want) || want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", nodes, got, want)
+		}
+	}
+}
+
+func TestNodesWithoutRegion(t *testing.T) {
+	// Each word is a node's region. "-" is none, and "?" an unreachable node without a recorded one.
+	for nodes, want := range map[string]string{
+		"- - -":         "",
+		"eu us ap":      "",
+		"eu us ?":       "",
+		"eu eu us ap -": "set --region on n4",
+		"- eu -":        "set --region on n0, n2",
+	} {
+		var reports []*fsmpb.NodeReport
+		for i, word := range strings.Fields(nodes) {
+			reports = append(reports, &fsmpb.NodeReport{Id: fmt.Sprint("n", i), Region: strings.Trim(word, "-?"), Reachable: word != "?"})
+		}
+		if got := nodesWithoutRegion(reports); !strings.HasSuffix(got, want) || want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", nodes, got, want)
 		}
 	}
