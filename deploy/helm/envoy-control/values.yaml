@@ -172,7 +172,8 @@ stopTimeoutSeconds: 25
 zoneLabel: topology.kubernetes.io/zone
 
 # The region of all pods, as in their proxies' locality. If the Kubernetes cluster spans regions, set
-# regionLabel instead, to a pod label such as topology.kubernetes.io/region.
+# regionLabel instead, to a label of both pods and Kubernetes nodes, such as
+# topology.kubernetes.io/region. The pods are then spread by it too.
 region: ""
 regionLabel: ""
 

@@ -71,6 +71,24 @@ func TestChartMemoryLimits(t *testing.T) {
 	}
 }
 
+func TestChartSpreadsNodesByRegionLabel(t *testing.T) {
+	const region, zone, host = "topology.kubernetes.io/region", "topology.kubernetes.io/zone", "kubernetes.io/hostname"
+	for value, want := range map[string][]string{
+		"regionLabel=" + region: {region, zone, host},
+		"regionLabel=" + zone:   {zone, host},
+		"region=eu":             {zone, host},
+	} {
+		set, _ := nodes(t, render(t, "helm/cases/default.yaml", value))
+		var keys []string
+		for _, c := range set.Spec.Template.Spec.TopologySpreadConstraints {
+			keys = append(keys, c.TopologyKey)
+		}
+		if !slices.Equal(keys, want) {
+			t.Errorf("%s: the pods are spread by %v, want %v", value, keys, want)
+		}
+	}
+}
+
 // TestChartScales: the autoscaler keeps 3 to 20 pods, uses the wanted metrics and
 // scales down slowly. With it, the StatefulSet does not set the number of pods.
 func TestChartScales(t *testing.T) {

@@ -83,6 +83,16 @@ spec:
       {{- end }}
       # Spread the pods, because two nodes on one machine would fail together.
       topologySpreadConstraints:
+        {{- /* Kubernetes refuses a second constraint with the same key. */}}
+        {{- if not (has (.Values.regionLabel | default "") (list "" "topology.kubernetes.io/zone" "kubernetes.io/hostname")) }}
+        # Never a hard rule, which could contradict the one for zones.
+        - maxSkew: 1
+          topologyKey: {{ quote .Values.regionLabel }}
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              {{- include "ec.selector" (list . "node") | nindent 14 }}
+        {{- end }}
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: {{ .Values.zoneSpread }}
