@@ -386,6 +386,11 @@ func TestKeyRotation(t *testing.T) {
 	stopLoad()
 
 	t.Log("both backups restore, the old one only with the retired key")
+	awaitAgreement(t, func() (status wire.Cluster, err error) {
+		out, err := c.ecpctl("cluster", "-o", "json")
+		err = errors.Join(err, json.Unmarshal([]byte(out), &status))
+		return status, err
+	})
 	must(c.ecpctl("backup", newBackup))
 	for _, n := range c.nodes {
 		n.kill()
