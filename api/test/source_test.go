@@ -147,6 +147,32 @@ func TestTriedSource(t *testing.T) {
 	}
 }
 
+func TestUnreadableLocalityHasANotice(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withEnvoy)
+	r.node.gather = func(*fsmpb.Query) ([]*fsmpb.Answer, map[string]error) {
+		return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Source{Source: &fsmpb.SourceAnswer{Leads: true}}}}, nil
+	}
+	r.put(sourcesPath+"/inventory", inventory).is(201)
+	const server, web = `{"address":"https://registry.example"}`, `,"services":{"web":{}}`
+	for fields, want := range map[string]string{
+		`"consul":` + server + `,"region":"consul.locality","zone":"meta.rack"` + web:     "",
+		`"nomad":` + server + `,"region":"eu","zone":"nomad.datacenter"` + web:            "",
+		`"http":{"url":"https://registry.example"},"region":"meta.area"` + web:            "",
+		`"nomad":` + server + `,"zone":"meta.rack"` + web:                                 `zone "meta.rack" leaves the zone empty`,
+		`"consul":` + server + `,"region":"nomad.datacenter"` + web:                       "needs a Nomad source",
+		`"kubernetes":` + server + `,"region":"meta.topology.kubernetes.io/region"` + web: "reach: nodes",
+		`"dns":{},"services":{"web":{"srv":"web.test","region":"meta.area"}}`:             `services.web.region "meta.area"`,
+	} {
+		for _, query := range []string{"?dry_run=true", ""} {
+			notices := decoded[wire.SourceWritten](r.put(sourcesPath+"/inventory"+query, "{"+fields+"}"), 200).Notices
+			if len(notices) != min(len(want), 1) || want != "" && !strings.Contains(notices[0].Detail, want) {
+				t.Errorf("%s%s has the notices %+v, want %q", fields, query, notices, want)
+			}
+		}
+	}
+}
+
 // TestCredentialSecrets: a credential is for one address, and its text never comes back.
 func TestCredentialSecrets(t *testing.T) {
 	t.Parallel()

@@ -15,7 +15,6 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/envoy/lint"
 )
 
 const (
@@ -130,7 +129,7 @@ func (s *Service) writeSource(c *rest.Call, raw []byte, tenant, name string, com
 	}
 	out := wire.SourceWritten{Name: name, Tenant: tenant, Index: r.GetIndex(), Unchanged: r.GetUnchanged()}
 	if put := command.GetPutSource(); put != nil {
-		out.Notices = lint.SourceNotices(s.node.State(), tenant, put.GetSpec())
+		out.Notices = sourceNotices(s.node.State(), tenant, put.GetSpec())
 	}
 	return &rest.Response{Status: rest.WriteStatus(r), Body: out}, nil
 }
@@ -173,7 +172,7 @@ func (s *Service) trySource(c *rest.Call, command *fsmpb.PutSource) (*rest.Respo
 		return nil, problem.InvalidBody([]wire.FieldError{{Path: command.Spec.GetKind(), Detail: found.GetFailure(), Code: wire.CodeInvalid}})
 	}
 	out := wire.SourceWritten{Name: command.Name, Tenant: command.Tenant, Index: before.Index(), Unchanged: r.GetUnchanged(), DryRun: true}
-	out.Notices = lint.SourceNotices(before, command.Tenant, command.Spec)
+	out.Notices = sourceNotices(before, command.Tenant, command.Spec)
 	now := map[string][]string{}
 	for _, f := range found.GetFound() {
 		now[f.GetService()] = assignment.Addresses(f.GetBody())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cluster/sources/blocking"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
+	"github.com/org/envoy-control-plane/internal/envoy/locality"
 )
 
 // Open makes a registry of a Consul. It connects to nothing yet.
@@ -34,15 +35,17 @@ func Open(t registry.Target) (registry.Registry, error) {
 func parse(answer []byte, placed registry.Endpoint) (out []blocking.Instance, err error) {
 	var entries []struct {
 		Node struct {
-			Address string
-			Meta    map[string]string
+			Address  string
+			Meta     map[string]string
+			Locality locality.Consul
 		}
 		Service struct {
-			Address string
-			Port    int
-			Tags    []string
-			Meta    map[string]string
-			Weights struct{ Passing, Warning uint32 }
+			Address  string
+			Port     int
+			Tags     []string
+			Meta     map[string]string
+			Locality locality.Consul
+			Weights  struct{ Passing, Warning uint32 }
 		}
 		Checks []struct{ CheckID, Status string }
 	}
@@ -67,9 +70,10 @@ func parse(answer []byte, placed registry.Endpoint) (out []blocking.Instance, er
 			one.Excluded = true
 		}
 		one.Weight = cmp.Or(placed.Weight, weight)
-		if key, ok := strings.CutPrefix(placed.Zone, "meta."); ok {
-			one.Zone = cmp.Or(e.Service.Meta[key], e.Node.Meta[key])
-		}
+		one.Region, one.Zone = locality.Instance{
+			Label:  func(key string) string { return cmp.Or(e.Service.Meta[key], e.Node.Meta[key]) },
+			Consul: cmp.Or(e.Service.Locality, e.Node.Locality),
+		}.Resolve(placed.Region, placed.Zone)
 		out = append(out, one)
 	}
 	return out, err

@@ -110,6 +110,23 @@ func instance(address string, checks ...string) string {
 	return string(text)
 }
 
+// The pinned Consul predates the field Locality.
+func TestLocality(t *testing.T) {
+	t.Parallel()
+	f := newFake(t, (*httptest.Server).Start)
+	const node = `"Node": {"Meta": {"area": "west"}, "Locality": {"Region": "eu", "Zone": "eu-1"}}`
+	f.say(100, "web", `[{`+node+`, "Service": {"Address": "10.0.0.1", "Port": 80, "Locality": null}},
+		{`+node+`, "Service": {"Address": "10.0.0.2", "Port": 80, "Locality": {"Region": "us", "Zone": "us-1"}}}]`)
+	found := registrytest.Follow(t, consul.Open, &fsmpb.SourceSpec{Address: f.URL, Services: []*fsmpb.SourceService{
+		{Name: "web"},
+		{Name: "located", Service: "web", Region: "consul.locality", Zone: "consul.locality"},
+		{Name: "labelled", Service: "web", Region: "meta.area", Zone: "nomad.datacenter"},
+	}}, nil)
+	found.Until("web", "10.0.0.1:80, 10.0.0.2:80")
+	found.Until("located", "10.0.0.1:80 region eu zone eu-1, 10.0.0.2:80 region us zone us-1")
+	found.Until("labelled", "10.0.0.1:80 region west, 10.0.0.2:80 region west")
+}
+
 func TestInstances(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, (*httptest.Server).Start)

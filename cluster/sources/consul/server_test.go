@@ -48,6 +48,7 @@ func TestConsul(t *testing.T) {
 		"filtered": {Name: "filtered", Service: "web", Filter: `Service.Address != "10.0.0.1"`},
 		"wrong":    {Name: "wrong", Service: "web", Filter: "="},
 		"empty":    {Name: "empty"},
+		"located":  {Name: "located", Service: "web", Tag: "v10.0.0.1", Region: "meta.zone", Zone: "consul.locality"},
 	}
 	register("web", "10.0.0.1", "passing")
 	register("web", "10.0.0.2", "warning")
@@ -64,6 +65,7 @@ func TestConsul(t *testing.T) {
 	found.Until("filtered", "10.0.0.2:80 weight 2, 127.0.0.1:80 weight 10")
 	found.Until("wrong", "query Consul: the server returned 500 Internal Server Error")
 	found.Until("empty", "")
+	found.Until("located", "10.0.0.1:80 weight 10 region z")
 
 	// It loses its disk.
 	if err := c.Restart(t.Context()); err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/org/envoy-control-plane/cluster/sources/internal/entries"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/locality"
 )
 
 const (
@@ -57,6 +58,13 @@ func Open(t registry.Target) (registry.Registry, error) {
 // Follow implements registry.Registry.
 func (r *Resolver) Follow(ctx context.Context, tell func(...registry.Answer)) error {
 	return registry.Each(ctx, r.spec, tell, r.follow)
+}
+
+// placed is like [registry.Placed]. Records have nothing from which to read a locality.
+func (r *Resolver) placed(s *fsmpb.SourceService) registry.Endpoint {
+	e := registry.Placed(r.spec, s)
+	e.Region, e.Zone = locality.Instance{}.Resolve(e.Region, e.Zone)
+	return e
 }
 
 func (r *Resolver) follow(ctx context.Context, s *fsmpb.SourceService, tell func(registry.Answer)) {
@@ -151,7 +159,7 @@ func (r *Resolver) find(ctx context.Context, s *fsmpb.SourceService, hosts *entr
 		if srv.Target == "." && len(records) == 1 { // RFC 2782
 			return registry.Answer{Service: s.GetName(), Unavailable: true}, pause
 		}
-		e := entries.Entry{Endpoint: registry.Placed(r.spec, s), Host: srv.Target, Port: strconv.Itoa(int(srv.Port))}
+		e := entries.Entry{Endpoint: r.placed(s), Host: srv.Target, Port: strconv.Itoa(int(srv.Port))}
 		e.Priority, e.Weight = uint32(srv.Priority), cmp.Or(e.Weight, uint32(srv.Weight))
 		all = append(all, e)
 	}
@@ -177,7 +185,7 @@ func (r *Resolver) findHost(ctx context.Context, s *fsmpb.SourceService) (regist
 	}
 	found, expires := r.lookUp(ctx, s.GetHost())
 	for _, ip := range found.Addresses {
-		e := registry.Placed(r.spec, s)
+		e := r.placed(s)
 		e.Address, e.Priority = netip.AddrPortFrom(ip, uint16(port)), 0
 		out.Endpoints = append(out.Endpoints, e)
 	}

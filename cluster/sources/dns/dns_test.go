@@ -171,3 +171,14 @@ func TestWeightsOfTargets(t *testing.T) {
 	found.Until("alike", "10.0.0.2:80 weight 3, 10.0.0.2:81 weight 1, 10.0.0.3:80 weight 3, 10.0.0.3:81 weight 1")
 	found.Until("configured", "10.0.0.1:80 weight 4, 10.0.0.2:80 weight 4, 10.0.0.3:80 weight 4, 10.0.0.4:80 weight 4 priority 1")
 }
+
+func TestRecordsHaveNoLabels(t *testing.T) {
+	t.Parallel()
+	server := serve(t, dns.RcodeSuccess, "a.test. 60 A 10.0.0.1", "_http._tcp.test. 60 SRV 0 0 80 a.test.")
+	spec := &fsmpb.SourceSpec{Servers: []string{server}, Region: "eu", Zone: "meta.rack", Services: []*fsmpb.SourceService{
+		{Name: "host", Host: "a.test", Port: "80"}, {Name: "srv", Srv: "_http._tcp.test"},
+	}}
+	found := registrytest.Follow(t, Open, spec, nil)
+	found.Until("host", "10.0.0.1:80 region eu")
+	found.Until("srv", "10.0.0.1:80 region eu")
+}

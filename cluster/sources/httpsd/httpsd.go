@@ -17,6 +17,7 @@ import (
 	"github.com/org/envoy-control-plane/cluster/sources/internal/entries"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/locality"
 )
 
 // maxRequest bounds how long a server may take to answer.
@@ -145,10 +146,12 @@ func (i *Inventory) answers(ctx context.Context, groups []group, resolvers []ent
 			if !ok && g.Targets != nil {
 				malformed[n] = []string{`a group was skipped: its "targets" is not a list`}
 			}
+			placed := registry.Placed(i.Spec, service)
+			placed.Region, placed.Zone = locality.Instance{Label: g.label}.Resolve(placed.Region, placed.Zone)
 			for _, target := range list {
 				host, port := parseTarget(fmt.Sprint(target))
 				targets[n] = append(targets[n], entries.Entry{
-					Endpoint: registry.Placed(i.Spec, service), Host: host, Port: cmp.Or(service.GetPort(), port),
+					Endpoint: placed, Host: host, Port: cmp.Or(service.GetPort(), port),
 				})
 			}
 		}
@@ -161,6 +164,14 @@ func (i *Inventory) answers(ctx context.Context, groups []group, resolvers []ent
 		out[n].Notes = append(out[n].Notes, malformed[n]...)
 	}
 	return out
+}
+
+// label returns the value of a label, or "" if the group lacks it.
+func (g group) label(key string) string {
+	if g.Labels[key] == nil {
+		return ""
+	}
+	return fmt.Sprint(g.Labels[key])
 }
 
 // matches reports whether targets with these labels belong to a service.

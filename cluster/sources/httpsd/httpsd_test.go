@@ -121,6 +121,20 @@ func TestSlashAndSchemes(t *testing.T) {
 	}
 }
 
+func TestLocalityFromLabels(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = fmt.Fprint(w, `[{"targets": ["10.0.0.1:80"], "labels": {"job": "web", "area": "eu", "rack": 7}},
+			{"targets": ["10.0.0.2:80"], "labels": {"job": "web", "area": null}}]`)
+	}))
+	t.Cleanup(server.Close)
+	spec := &fsmpb.SourceSpec{
+		Address: server.URL, EveryMs: 1000, Region: "meta.area", Services: []*fsmpb.SourceService{{Name: "web", Zone: "meta.rack"}},
+	}
+	registrytest.Follow(t, func(target registry.Target) (registry.Registry, error) { return Open(target) }, spec, nil).
+		Until("web", "10.0.0.1:80 region eu zone 7, 10.0.0.2:80")
+}
+
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(`[{"targets": ["10.0.0.1:80", "a"], "labels": {"job": "web"}}]`))
 	f.Fuzz(func(_ *testing.T, raw []byte) {

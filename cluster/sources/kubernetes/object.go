@@ -27,6 +27,8 @@ type object struct {
 	local bool
 	// families has the IP families of a Service. Old API servers do not list them.
 	families []corev1.IPFamily
+	// labels has only those from which the source reads localities.
+	labels map[string]string
 }
 
 // hasFamilyOf reports whether the node ports of a Service are open on addresses like ip.

@@ -80,6 +80,7 @@ func (p *part) set(all *objects, x any) []*fsmpb.SourceService {
 		return nil // all kinds have a name
 	}
 	service, now := read(x)
+	now.labels = p.localityLabels(about.GetLabels())
 	before, old := all.remove(about.GetName())
 	if p.wanted[service] != nil {
 		all.add(about.GetName(), service, now)

@@ -29,6 +29,8 @@ type view struct {
 	spec  *fsmpb.SourceSpec
 	tell  func(...registry.Answer)
 	parts []*part
+	// labelKeys are the labels from which the source reads localities.
+	labelKeys []string
 
 	mu sync.Mutex // held while answers are told, which keeps their order
 	// By namespace. Services and nodes matter only for node ports, and are nil otherwise.
@@ -60,6 +62,7 @@ func checkNames(spec *fsmpb.SourceSpec) error {
 func newView(spec *fsmpb.SourceSpec, tell func(...registry.Answer)) *view {
 	v := &view{spec: spec, tell: tell, slices: map[string]*part{}, services: map[string]*part{}}
 	v.draining = map[string][]netip.AddrPort{}
+	v.labelKeys = labelKeysOf(spec)
 	wanted := map[string]map[string][]*fsmpb.SourceService{}
 	for _, s := range spec.GetServices() {
 		namespace, name := nameOf(s)
@@ -167,6 +170,8 @@ type place struct {
 	endpoint
 
 	port port
+	// An EndpointSlice has the labels of its Service. Only a node port has nodeLabels.
+	serviceLabels, nodeLabels map[string]string
 }
 
 // endpoints returns where a service can be reached: at IPv4 addresses, if there are some.
@@ -194,7 +199,8 @@ func (v *view) endpoints(s *fsmpb.SourceService) ([]registry.Endpoint, error) {
 	out := make([]registry.Endpoint, len(found))
 	for i, p := range found {
 		out[i] = registry.Placed(v.spec, s)
-		out[i].Address, out[i].Zone = netip.AddrPortFrom(p.address, p.port.number), cmp.Or(out[i].Zone, p.zone.Value())
+		out[i].Address = netip.AddrPortFrom(p.address, p.port.number)
+		out[i].Region, out[i].Zone = p.locality(out[i].Region, out[i].Zone)
 	}
 	slices.SortFunc(out, func(a, b registry.Endpoint) int {
 		return cmp.Or(a.Address.Compare(b.Address), cmp.Compare(a.Zone, b.Zone))
@@ -213,7 +219,7 @@ func pods(all map[string]object, wanted string) (out []place, err error) {
 			continue
 		}
 		for _, e := range o.endpoints {
-			out = append(out, place{e, p})
+			out = append(out, place{endpoint: e, port: p, serviceLabels: o.labels})
 		}
 	}
 	if len(out) == 0 && len(others) > 0 {
@@ -276,7 +282,9 @@ func nodePorts(service object, nodes map[string]object, pods []place) (out []pla
 		for _, e := range node.endpoints {
 			leadsToPod := !service.local || has[e.node]
 			if leadsToPod && service.hasFamilyOf(e.address) {
-				out = append(out, place{e, service.ports[i]})
+				out = append(out, place{
+					endpoint: e, port: service.ports[i], serviceLabels: service.labels, nodeLabels: node.labels,
+				})
 			}
 		}
 	}

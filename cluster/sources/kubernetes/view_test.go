@@ -212,6 +212,40 @@ func TestNodePorts(t *testing.T) {
 	is("")
 }
 
+func TestLocalityFromLabels(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ reach, zone, want string }{
+		{"pods", "meta.area", "10.9.0.1:80@west"},
+		{"pods", "meta.rack", "10.9.0.1:80"},
+		{"pods", "meta." + corev1.LabelTopologyZone, "10.9.0.1:80@p"},
+		{"pods", "consul.locality", "10.9.0.1:80"},
+		{"nodes", "meta.area", "10.0.0.1:30080@west"},
+		{"nodes", "meta.rack", "10.0.0.1:30080@r7"},
+	} {
+		services := []*fsmpb.SourceService{{Name: "web", Service: "shop/web", Zone: c.zone}}
+		k := newKnown(&fsmpb.SourceSpec{Reach: c.reach, Region: "meta.continent", Services: services})
+		pods := slice("a", ":80", "10.9.0.1 ready a p")
+		pods.Labels["area"] = "west"
+		pods.Labels["continent"] = "eu"
+		k.list(k.slices["shop"], pods)
+		if c.reach == "nodes" {
+			k.list(k.services["shop"], &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "web", Labels: pods.Labels}, Spec: corev1.ServiceSpec{
+				Ports: []corev1.ServicePort{{Port: 80, NodePort: 30080, Protocol: corev1.ProtocolTCP}},
+			}})
+			n := node("a", "10.0.0.1", corev1.ConditionTrue)
+			k.list(k.nodes, n)
+			n.Labels["rack"] = "r7"
+			if err := k.nodes.Update(n); err != nil {
+				t.Fatal(err)
+			}
+		}
+		found, err := k.endpoints(services[0])
+		if got := k.told["web"]; err != nil || got != c.want || found[0].Region != "eu" {
+			t.Errorf("%s with the zone %s: told %q, want %q in eu: %v, %v", c.reach, c.zone, got, c.want, found, err)
+		}
+	}
+}
+
 func TestExcluded(t *testing.T) {
 	t.Parallel()
 	services := []*fsmpb.SourceService{{Name: "web", Service: "shop/web"}}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cluster/sources/blocking"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
+	"github.com/org/envoy-control-plane/internal/envoy/locality"
 )
 
 // Open makes a registry of a Nomad. It connects to nothing yet.
@@ -18,16 +19,19 @@ func Open(t registry.Target) (registry.Registry, error) {
 
 func parse(answer []byte, placed registry.Endpoint) (out []blocking.Instance, err error) {
 	var registrations []struct {
-		ID      string
-		AllocID string
-		Address string
-		Port    int
-		Tags    []string
+		ID         string
+		AllocID    string
+		Address    string
+		Port       int
+		Tags       []string
+		Datacenter string
 	}
 	err = json.Unmarshal(answer, &registrations)
 	for _, r := range registrations {
 		id := instanceID(r.AllocID, r.ID)
-		out = append(out, blocking.Instance{Endpoint: placed, Host: r.Address, Port: r.Port, Tags: r.Tags, ID: id})
+		one := blocking.Instance{Endpoint: placed, Host: r.Address, Port: r.Port, Tags: r.Tags, ID: id}
+		one.Region, one.Zone = locality.Instance{NomadDatacenter: r.Datacenter}.Resolve(placed.Region, placed.Zone)
+		out = append(out, one)
 	}
 	return out, err
 }

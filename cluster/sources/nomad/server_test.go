@@ -30,7 +30,10 @@ func TestNomad(t *testing.T) {
 		}
 	}()
 	spec := &fsmpb.SourceSpec{Address: server.Address, Services: []*fsmpb.SourceService{
-		{Name: "web"}, {Name: "tagged", Service: "web", Tag: "two"}, {Name: "filtered", Service: "web", Filter: `Address != "10.0.0.2"`},
+		{Name: "web"},
+		{Name: "tagged", Service: "web", Tag: "two"},
+		{Name: "filtered", Service: "web", Filter: `Address != "10.0.0.2"`},
+		{Name: "located", Service: "web", Tag: "two", Region: "meta.region", Zone: "nomad.datacenter"},
 	}}
 	found := registrytest.Follow(t, nomad.Open, spec, &fsmpb.Credential{Token: server.Token})
 	found.Until("web", "")
@@ -42,6 +45,7 @@ func TestNomad(t *testing.T) {
 	found.Until("web", "10.0.0.1:80, 10.0.0.2:80")
 	found.Until("tagged", "10.0.0.2:80")
 	found.Until("filtered", "10.0.0.1:80")
+	found.Until("located", "10.0.0.2:80 zone dc1")
 
 	// Nomad keeps the registration of an instance whose check fails.
 	backend := httptest.NewServer(http.NotFoundHandler())

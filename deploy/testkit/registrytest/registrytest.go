@@ -122,6 +122,9 @@ func text(a registry.Answer) string {
 		if e.Priority > 0 {
 			one += fmt.Sprint(" priority ", e.Priority)
 		}
+		if e.Region != "" {
+			one += " region " + e.Region
+		}
 		if e.Zone != "" {
 			one += " zone " + e.Zone
 		}
