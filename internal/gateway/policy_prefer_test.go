@@ -8,6 +8,7 @@ import (
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	prioritiesv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/retry/priority/previous_priorities/v3"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm"
@@ -35,11 +36,14 @@ func TestPreferenceSurvivesOtherSettings(t *testing.T) {
 		documents string
 		prefers   bool
 		retries   uint32
+		// frequency is the number of attempts at each priority.
+		frequency int32
 	}{
-		"no preference":        {mergedPolicies("", "", "", retry), false, 7},
-		"alone":                {mergedPolicies("", "", prefer, ""), true, defaultRetries},
-		"inherited retries":    {mergedPolicies("", retry, prefer, ""), true, 7},
-		"inherited preference": {mergedPolicies(prefer, "", "", retry), true, 7},
+		"no preference":        {mergedPolicies("", "", "", retry), false, 7, 0},
+		"alone":                {mergedPolicies("", "", prefer, ""), true, 5, 2},
+		"like the default":     {mergedPolicies("", "", prefer, "retry: {retryOn: {triggers: [connect-failure, refused-stream]}},"), true, 2, 1},
+		"inherited retries":    {mergedPolicies("", retry, prefer, ""), true, 7, 1},
+		"inherited preference": {mergedPolicies(prefer, "", "", retry), true, 7, 1},
 	} {
 		result, err := new(Translator).Translate(t.Context(), Input{Documents: admit(t, c.documents), Environment: testEnvironment{}})
 		if err != nil {
@@ -56,6 +60,11 @@ func TestPreferenceSurvivesOtherSettings(t *testing.T) {
 		policy := table.VirtualHosts[0].Routes[0].GetRoute().GetRetryPolicy()
 		if hasPriority := policy.GetRetryPriority() != nil; hasPriority != c.prefers || policy.GetNumRetries().GetValue() != c.retries {
 			t.Errorf("%s: the retry policy is %v", name, policy)
+		}
+		var priorities prioritiesv3.PreviousPrioritiesConfig
+		err = proto.Unmarshal(policy.GetRetryPriority().GetTypedConfig().GetValue(), &priorities)
+		if err != nil || priorities.UpdateFrequency != c.frequency {
+			t.Errorf("%s: the retry policy is %v: %v", name, policy, err)
 		}
 		_, hasPreference := nearest.In(cluster.Metadata)
 		ejectsAll := cluster.OutlierDetection.MaxEjectionPercent.GetValue() == 100
