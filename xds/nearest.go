@@ -31,8 +31,8 @@ func (f *fleet) newView(r *fsm.Revision, old *content.View) *content.View {
 	return content.NewView(r, old)
 }
 
-// rankedItem returns the item of a derived name that no stored service has. All groups at one place get
-// the same one.
+// rankedItem returns the item of a derived name that no stored service has. All groups of Envoys, or of
+// gRPC clients, at one place get the same one.
 func (h *hub) rankedItem(g *group, n *liveName, name string) *content.Item {
 	service, preference := nearest.Split(name)
 	e, exists := h.state.Endpoints(g.key.tenant, service)
@@ -42,11 +42,12 @@ func (h *hub) rankedItem(g *group, n *liveName, name string) *content.Item {
 	}
 	if n.source != e || len(n.ranked) >= maxRankedPlaces {
 		n.item, n.source = content.EndpointsItem(e), e
-		n.ranked = map[nearest.Place]*content.Item{}
+		n.ranked = map[nearest.Proxy]*content.Item{}
 	}
-	place := preference.Relevant(g.key.place)
-	if n.ranked[place] == nil {
-		n.ranked[place] = n.item.Ranked(name, place.Region, place.Zone)
+	proxy := g.key.proxy
+	proxy.Place = preference.Relevant(proxy.Place)
+	if n.ranked[proxy] == nil {
+		n.ranked[proxy] = n.item.RankedFor(name, proxy)
 	}
-	return n.ranked[place]
+	return n.ranked[proxy]
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/org/envoy-control-plane/api/resource"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -15,14 +16,16 @@ import (
 const webEndpointsPath = "/api/v1/tenants/default/endpoints/web"
 
 // endpointsIn returns an assignment of the service web with one endpoint for each item, which has the form
-// REGION/ZONE or REGION/ZONE/PRIORITY.
+// REGION/ZONE[/PRIORITY[/WEIGHT]].
 func endpointsIn(places ...string) string {
 	var groups []string
 	for i, place := range places {
-		parts := append(strings.Split(place, "/"), "0")
+		parts := strings.Split(place, "/")
+		parts = append(parts, []string{"0", "1"}[len(parts)-2:]...)
 		groups = append(groups, fmt.Sprintf(`{"locality":{"region":%q,"zone":%q,"sub_zone":"%d"},"priority":%s,`+
-			`"lb_endpoints":[{"endpoint":{"address":{"socket_address":{"address":"10.0.0.%[3]d","port_value":200}}}}]}`,
-			parts[0], parts[1], i+1, parts[2]))
+			`"load_balancing_weight":1,"lb_endpoints":[{"load_balancing_weight":%s,`+
+			`"endpoint":{"address":{"socket_address":{"address":"10.0.0.%[3]d","port_value":200}}}}]}`,
+			parts[0], parts[1], i+1, parts[2], parts[3]))
 	}
 	return `{"cluster_name":"web","endpoints":[` + strings.Join(groups, ",") + `]}`
 }
@@ -42,12 +45,17 @@ func (r *rig) exposeWeb(endpoints string, proxies ...string) {
 	r.t.Helper()
 	r.put(webEndpointsPath, endpoints).is(201)
 	r.patchSite("", `{"service":"web","tls":{"mode":"none"}}`)
-	batch := &fsmpb.ReportProxies{Node: "n1", NodeStart: 1, Batch: 1}
-	for i, place := range proxies {
+	r.connectIn("edge", 1, proxies...)
+}
+
+// connectIn connects a proxy in each of the places. number must increase with each call.
+func (r *rig) connectIn(fleet string, number uint64, places ...string) {
+	batch := &fsmpb.ReportProxies{Node: "n1", NodeStart: 1, Batch: number}
+	for i, place := range places {
 		region, zone, _ := strings.Cut(place, "/")
-		connected := &fsmpb.ProxyReport_Connected{Fleet: "edge", Locality: &fsmpb.Locality{Region: region, Zone: zone}}
+		connected := &fsmpb.ProxyReport_Connected{Fleet: fleet, Locality: &fsmpb.Locality{Region: region, Zone: zone}}
 		batch.Reports = append(batch.Reports, &fsmpb.ProxyReport{
-			Tenant: "default", Id: fmt.Sprint("p", i), Stream: 1, Report: &fsmpb.ProxyReport_Connected_{Connected: connected},
+			Tenant: "default", Id: fmt.Sprint(fleet, i), Stream: 1, Report: &fsmpb.ProxyReport_Connected_{Connected: connected},
 		})
 	}
 	r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_ReportProxies{ReportProxies: batch}})
@@ -145,6 +153,95 @@ func TestOverloadedZoneHasANote(t *testing.T) {
 		r.patchSite("", `{"prefer":"`+c.prefer+`"}`).is(200)
 		r.wantPriorityNote(c.note)
 	}
+}
+
+func TestOverloadAllowsForWeightsAndRegions(t *testing.T) {
+	t.Parallel()
+	const smallRegion = "eu/1 us/1 us/2 us/3"
+	for name, c := range map[string]struct{ prefer, endpoints, proxies, note string }{
+		"a light endpoint": {"zone", "eu/1/0/1 eu/2/0/99", "eu/1 eu/2", `1 of 2 proxies, but only 1% of the weight of service "web"`},
+		"a heavy endpoint": {"zone", "eu/1/0/9 eu/2 eu/2 eu/2", "eu/1 eu/1 eu/2", ""},
+		"a region helps":   {"zone", "eu/1 eu/2 eu/2 eu/2", "eu/1", "add endpoints there, or use --prefer region"},
+		"only one zone":    {"zone", smallRegion, "eu/1 eu/1 us/1", "add endpoints there, or use --without prefer"},
+		"no regions":       {"zone", "/1 /2 /2 /2", "eu/1", "add endpoints there, or use --without prefer"},
+		"a small region":   {"region", smallRegion, "eu/1 eu/1 us/1", `region "eu" has 2 of 3 proxies, but only 1 of the 4 endpoints`},
+		"other zones":      {"zone", smallRegion, "eu/2 eu/3 us/1", `region "eu" has 2 of 3 proxies`},
+		"twice its share":  {"region", smallRegion, "eu/1 us/1", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newPreferringRig(t, endpointsIn(strings.Fields(c.endpoints)...), strings.Fields(c.proxies)...)
+			r.patchSite("", `{"prefer":"`+c.prefer+`"}`).is(200)
+			r.wantPriorityNote(c.note)
+		})
+	}
+}
+
+func TestOverloadAllowsForLocalityWeights(t *testing.T) {
+	t.Parallel()
+	r := newPreferringRig(t, endpointsIn("eu/1/0/1", "eu/2/0/99"), "eu/1", "eu/2")
+	const cluster = `{"upsert":[{"@type":%q,"name":"raw","type":"EDS","eds_cluster_config":{"service_name":"web","eds_config":{"ads":{}}},
+		"common_lb_config":{%s},"metadata":{"filter_metadata":{"ecp.internal/nearest":{"prefer":"zone"}}}}]}`
+	r.post(changePath, fmt.Sprintf(cluster, fsm.TypeCluster, "")).is(201)
+	r.wantPriorityNote("1% of the weight")
+	r.post(changePath, fmt.Sprintf(cluster, fsm.TypeCluster, `"locality_weighted_lb_config":{}`)).is(201)
+	r.wantPriorityNote("")
+}
+
+func TestFleetForEachRegionOverloadsNone(t *testing.T) {
+	t.Parallel()
+	r := newPreferringRig(t, endpointsIn("eu/1", "us/1", "ap/1"), "eu/1")
+	r.patchSite("", `{"prefer":"region"}`).is(200)
+	r.wantPriorityNote(`region "eu" has 1 of 1 proxies`)
+
+	r.put(fleetsURL+"/far", "").is(201)
+	r.connectIn("far", 2, "us/1")
+	r.wantPriorityNote(`region "eu" has 1 of 1 proxies`)
+	farSite := strings.Replace(exposedPath, "/edge/", "/far/", 1)
+	r.send(http.MethodPatch, farSite, `{"service":"web","tls":{"mode":"none"},"prefer":"region"}`).is(200)
+	r.wantPriorityNote("")
+}
+
+// These cases can be intended, so they have a note, but no finding that could refuse a write.
+func TestPartlyIneffectivePreferenceHasANote(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ endpoints, proxies, note string }{
+		"no locality": {"eu/1 us/1", "eu/1 us/1 / /", "2 of 4 connected proxies lack a zone or a region; give"},
+		"misspelled":  {"eu/1 us/1", "eu/1 us/1 europe/1 europe/1", `2 of 4 connected proxies, such as those in "europe/1"`},
+		"both":        {"eu/1 us/1", "eu/1 us/1 EU/1 /", `2 of 4 connected proxies, such as those in "EU/1"`},
+		"a minority":  {"eu/1 us/1", "eu/1 us/1 ap/1", ""},
+		"endpoints":   {"eu/1 /", "eu/1", `1 of the 2 endpoints of service "web" lack a zone or a region; use`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newPreferringRig(t, endpointsIn(strings.Fields(c.endpoints)...), strings.Fields(c.proxies)...)
+			r.patchSite("?dry_run=true", `{"prefer":"zone"}`, withReview...).findsNothing()
+			r.patchSite("", `{"prefer":"zone"}`).is(200)
+			r.wantPriorityNote(c.note)
+		})
+	}
+}
+
+func TestMissingLocalityNamesTheRemedyOfItsSource(t *testing.T) {
+	t.Parallel()
+	r := newPreferringRig(t, endpointsIn("/"), "eu/1")
+	r.patchSite("", `{"prefer":"zone"}`).is(200)
+	r.wantPriorityNote(`use --zone and --region of "ecpctl endpoints put"`)
+
+	found, _, _ := resource.New().DecodeEndpoints(t.Context(), "web", []byte(endpointsIn("/")))
+	for kind, remedy := range map[string]string{
+		"consul": "consul.locality", "nomad": "nomad.datacenter", "http": "meta.KEY", "dns": "to a name",
+		"kubernetes": "topology.kubernetes.io/zone",
+	} {
+		spec := &fsmpb.SourceSpec{Kind: kind, Services: []*fsmpb.SourceService{{Name: "web"}}}
+		r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_PutSource{PutSource: &fsmpb.PutSource{Tenant: "default", Name: "all", Spec: spec}}})
+		row, _ := r.ledger.state().Source("default", "all")
+		r.ledger.apply(&fsmpb.Command{By: fsm.BySources, Op: &fsmpb.Command_ReportSource{ReportSource: &fsmpb.ReportSource{
+			Tenant: "default", Name: "all", Touched: row.GetTouched(), Found: []*fsmpb.FoundEndpoints{{Service: "web", Body: found}},
+		}}})
+		r.wantPriorityNote(`in source "all", set`)
+		r.wantPriorityNote(remedy)
+	}
+	r.put(webEndpointsPath+"?part=add", endpointsIn("/", "/")).is(200)
+	r.wantPriorityNote("ecpctl endpoints put")
 }
 
 func TestStandbyWithoutAHealthCheckHasANote(t *testing.T) {

@@ -65,11 +65,15 @@ func preferenceNotes(advisor *nearest.Advisor, cluster *fsmpb.Resource) []cluste
 		cause := "the preference for the nearest endpoints has no effect: " + reason
 		return []clusterNote{{diagnosis.PreferenceIneffective, cluster.Name, service, cause}}
 	}
-	if overload := advisor.Overload(cluster); overload != "" {
-		cause := overload + "; add endpoints there, or use --prefer region"
-		return []clusterNote{{diagnosis.ZoneOverloaded, cluster.Name, service, cause}}
+	var notes []clusterNote
+	if reason := advisor.WhyPartlyIneffective(cluster); reason != "" {
+		cause := "the preference for the nearest endpoints works only in part: " + reason
+		notes = append(notes, clusterNote{diagnosis.PreferenceIneffective, cluster.Name, service, cause})
 	}
-	return nil
+	if cause := advisor.Overload(cluster); cause != "" {
+		notes = append(notes, clusterNote{diagnosis.ZoneOverloaded, cluster.Name, service, cause})
+	}
+	return notes
 }
 
 // hasSeveralPriorities ignores localities without endpoints. The row may be nil.

@@ -81,12 +81,13 @@ func TestFieldNumbers(t *testing.T) {
 		{&routev3.WeightedCluster_ClusterWeight{}, numbers{"name": ItemName}},
 		{&clusterv3.Cluster{}, numbers{
 			"name": ClusterName, "eds_cluster_config": ClusterEDS, "alt_stat_name": ClusterStats,
-			"load_assignment": ClusterAssignment,
+			"load_assignment": ClusterAssignment, "common_lb_config": ClusterBalancing,
 		}},
+		{&clusterv3.Cluster_CommonLbConfig{}, numbers{"locality_weighted_lb_config": BalancingByLocality}},
 		{&clusterv3.Cluster_EdsClusterConfig{}, numbers{"service_name": EDSService}},
 		{&endpointv3.ClusterLoadAssignment{}, numbers{"endpoints": AssignmentLocalities}},
-		{&endpointv3.LocalityLbEndpoints{}, numbers{"lb_endpoints": LocalityItems}},
-		{&endpointv3.LbEndpoint{}, numbers{"endpoint": ItemEndpoint}},
+		{&endpointv3.LocalityLbEndpoints{}, numbers{"lb_endpoints": LocalityItems, "load_balancing_weight": LocalityWeight}},
+		{&endpointv3.LbEndpoint{}, numbers{"endpoint": ItemEndpoint, "load_balancing_weight": ItemWeight}},
 		{&endpointv3.Endpoint{}, numbers{"address": EndpointAddress}},
 		{&hcmv3.HttpFilter{}, numbers{"name": FilterName}},
 	} {

@@ -113,15 +113,17 @@ const (
 	ItemName       = 1
 )
 
-// Fields of Cluster and its EdsClusterConfig.
+// Fields of Cluster, its EdsClusterConfig and its CommonLbConfig.
 const (
-	ClusterName       = 1
-	ClusterEDS        = 3
-	ClusterChecks     = 8
-	ClusterMetadata   = 25
-	ClusterStats      = 28
-	ClusterAssignment = 33
-	EDSService        = 2
+	ClusterName         = 1
+	ClusterEDS          = 3
+	ClusterChecks       = 8
+	ClusterMetadata     = 25
+	ClusterBalancing    = 27
+	ClusterStats        = 28
+	ClusterAssignment   = 33
+	EDSService          = 2
+	BalancingByLocality = 3
 )
 
 // Fields of ClusterLoadAssignment, LocalityLbEndpoints, Locality, LbEndpoint and Endpoint.
@@ -130,10 +132,12 @@ const (
 	AssignmentLocalities = 2
 	LocalityPlace        = 1
 	LocalityItems        = 2
+	LocalityWeight       = 3
 	LocalityPriority     = 5
 	PlaceRegion          = 1
 	PlaceZone            = 2
 	ItemEndpoint         = 1
 	ItemHealth           = 2
+	ItemWeight           = 4
 	EndpointAddress      = 1
 )

@@ -5,82 +5,30 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
-	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/encoded"
+	"github.com/org/envoy-control-plane/internal/envoy/locality"
 )
-
-// overloadFactor is how many times its share of the endpoints a zone may have as its share of the proxies.
-const overloadFactor = 2
 
 // Advisor explains why a preference does not work as intended in a fleet. It is for one goroutine.
 type Advisor struct {
 	st            *fsm.State
 	tenant, fleet string
-	// proxies counts the connected proxies. It is nil until a cluster with a preference needs it.
-	proxies census
+	// proxies caches the connected proxies of each fleet that a cluster with a preference has needed.
+	proxies map[string]fleetProxies
+	// users has the fleets that use each of this fleet's services. It is nil until it is needed.
+	users map[string][]string
 }
 
 // NewAdvisor returns an advisor for the clusters of a fleet.
 func NewAdvisor(st *fsm.State, tenant, fleet string) *Advisor {
-	return &Advisor{st: st, tenant: tenant, fleet: fleet}
-}
-
-// census counts proxies or endpoints by their place.
-type census map[Place]int
-
-// count returns the sum for the places that match.
-func (c census) count(matches func(Place) bool) (sum int) {
-	for at, n := range c {
-		if matches(at) {
-			sum += n
-		}
-	}
-	return sum
-}
-
-func (c census) total() int { return c.count(func(Place) bool { return true }) }
-
-func (a *Advisor) connectedProxies() census {
-	if a.proxies == nil {
-		a.proxies = census{}
-		for row := range a.st.ProxiesOf(a.tenant, a.fleet) {
-			if len(row.Streams) > 0 {
-				a.proxies[PlaceOf(row.Locality)]++
-			}
-		}
-	}
-	return a.proxies
-}
-
-// primaryEndpoints counts the endpoints of a service that get its requests while all goes well: the
-// usable ones with the best priority.
-func (a *Advisor) primaryEndpoints(service string) census {
-	row, _ := a.st.Endpoints(a.tenant, service)
-	assignment, _ := fsm.ServedEndpoints(row)
-	byPriority := map[uint64]census{}
-	for group := range encoded.Values(assignment, encoded.AssignmentLocalities) {
-		priority, at := encoded.Uint(group, encoded.LocalityPriority), placeOfGroup(group)
-		for item := range encoded.Values(group, encoded.LocalityItems) {
-			health := corev3.HealthStatus(encoded.Uint(item, encoded.ItemHealth))
-			if health != corev3.HealthStatus_UNKNOWN && health != corev3.HealthStatus_HEALTHY {
-				continue
-			}
-			if byPriority[priority] == nil {
-				byPriority[priority] = census{}
-			}
-			byPriority[priority][at]++
-		}
-	}
-	if len(byPriority) == 0 {
-		return nil
-	}
-	return byPriority[slices.Min(slices.Collect(maps.Keys(byPriority)))]
+	return &Advisor{st: st, tenant: tenant, fleet: fleet, proxies: map[string]fleetProxies{}}
 }
 
 // WhyIneffective returns the reason why a cluster's preference changes nothing, or "". The lack of any
@@ -102,55 +50,93 @@ func (a *Advisor) WhyIneffective(cluster *fsmpb.Resource) string {
 	case isTaken:
 		return fmt.Sprintf("it needs the name %q, which a stored service has", p.Name(service))
 	}
-	return p.whyNothingIsNear(service, a.connectedProxies(), a.primaryEndpoints(service))
+	return a.whyNothingIsNear(p, a.primaryEndpoints(service))
 }
 
-func (p Preference) whyNothingIsNear(service string, proxies, endpoints census) string {
-	locality, flags := "a zone or a region", "--zone and --region"
+// needs returns the locality that a preference needs, and the flags that set it.
+func (p Preference) needs() (fields, flags string) {
 	if p == Region {
-		locality, flags = "a region", "--region"
+		return "a region", "--region"
 	}
-	isKnown := func(at Place) bool { return p.Relevant(at) != Place{} }
-	hasNearEndpoint := func(proxy Place) bool {
-		return endpoints.count(func(at Place) bool { return p.distance(proxy, at) != elsewhere }) > 0
+	return "a zone or a region", "--zone and --region"
+}
+
+// cannotLocate reports whether a place lacks all that the preference needs.
+func (p Preference) cannotLocate(at Place) bool { return p.Relevant(at) == Place{} }
+
+// withoutNearEndpoints returns the proxies for which all endpoints are distant.
+func (p Preference) withoutNearEndpoints(proxies, endpoints census) census {
+	distant := census{}
+	for proxy, n := range proxies {
+		if endpoints.count(func(at Place) bool { return p.distance(proxy, at) != elsewhere }) == 0 {
+			distant[proxy] = n
+		}
 	}
+	return distant
+}
+
+func (a *Advisor) whyNothingIsNear(p Preference, service primaries) string {
+	fields, flags := p.needs()
+	proxies, endpoints := a.proxiesOf(a.fleet).places, service.endpoints
+	hasBoth := len(endpoints) > 0 && len(proxies) > 0
 	switch {
-	case len(endpoints) > 0 && endpoints.count(isKnown) == 0:
-		return fmt.Sprintf("no endpoint of service %q has %s", service, locality)
-	case len(proxies) > 0 && proxies.count(isKnown) == 0:
-		return fmt.Sprintf("no connected proxy has %s; give their bootstraps or agents %s", locality, flags)
-	case len(endpoints) > 0 && len(proxies) > 0 && proxies.count(hasNearEndpoint) == 0:
-		return fmt.Sprintf("no connected proxy shares %s with an endpoint of service %q", locality, service)
+	case len(endpoints) > 0 && endpoints.count(p.cannotLocate) == endpoints.total():
+		return fmt.Sprintf("no endpoint of service %q has %s; %s", service.name, fields, a.remedies(p, service))
+	case len(proxies) > 0 && proxies.count(p.cannotLocate) == proxies.total():
+		return fmt.Sprintf("no connected proxy has %s; give their bootstraps or agents %s", fields, flags)
+	case hasBoth && p.withoutNearEndpoints(proxies, endpoints).total() == proxies.total():
+		return fmt.Sprintf("no connected proxy shares %s with an endpoint of service %q", fields, service.name)
 	}
 	return ""
 }
 
-// Overload describes the zone whose endpoints a cluster's preference overloads most, or returns "".
-func (a *Advisor) Overload(cluster *fsmpb.Resource) string {
-	if p, _ := Of(cluster); p != Zone {
+// WhyPartlyIneffective returns the reason why a cluster's preference misses at least half of the endpoints
+// or of the proxies, or "". Fewer are common, such as the proxies of a region without endpoints. It is for
+// clusters for which [Advisor.WhyIneffective] has no reason.
+func (a *Advisor) WhyPartlyIneffective(cluster *fsmpb.Resource) string {
+	p, _ := Of(cluster)
+	if !p.Valid() {
 		return ""
 	}
-	service := ServiceOf(cluster)
-	proxies, endpoints := a.connectedProxies(), a.primaryEndpoints(service)
-	allProxies, allEndpoints := proxies.total(), endpoints.total()
-	byName := func(a, b Place) int { return cmp.Or(cmp.Compare(a.Zone, b.Zone), cmp.Compare(a.Region, b.Region)) }
-	description, worst := "", float64(overloadFactor)
-	for _, zone := range slices.SortedFunc(maps.Keys(endpoints), byName) {
-		if zone.Zone == "" {
+	service := a.primaryEndpoints(ServiceOf(cluster))
+	proxies, endpoints := a.proxiesOf(a.fleet).places, service.endpoints
+	if len(endpoints) == 0 {
+		return ""
+	}
+	fields, flags := p.needs()
+	if n := endpoints.count(p.cannotLocate); 2*n >= endpoints.total() {
+		return fmt.Sprintf("%d of the %d endpoints of service %q lack %s; %s",
+			n, endpoints.total(), service.name, fields, a.remedies(p, service))
+	}
+	distant := p.withoutNearEndpoints(proxies, endpoints)
+	if len(distant) == 0 || 2*distant.total() < proxies.total() {
+		return ""
+	}
+	share := fmt.Sprintf("%d of %d connected proxies", distant.total(), proxies.total())
+	located := slices.DeleteFunc(distant.places(), p.cannotLocate)
+	if len(located) == 0 {
+		return fmt.Sprintf("%s lack %s; give their bootstraps or agents %s", share, fields, flags)
+	}
+	example := slices.MaxFunc(located, func(a, b Place) int { return cmp.Compare(distant[a], distant[b]) })
+	return fmt.Sprintf("%s, such as those in %.100q, are near no endpoint of service %q; check their %s",
+		share, strings.Trim(example.Region+"/"+example.Zone, "/"), service.name, flags)
+}
+
+// remedies says how to give a locality to the endpoints that lack one, for each of their sources.
+func (a *Advisor) remedies(p Preference, service primaries) string {
+	fields, flags := p.needs()
+	var remedies []string
+	for _, name := range slices.Sorted(maps.Keys(service.bySource)) {
+		if service.bySource[name].count(p.cannotLocate) == 0 {
 			continue
 		}
-		isInZone := func(at Place) bool { return Zone.distance(zone, at) == sameZone }
-		nearProxies, nearEndpoints := proxies.count(isInZone), endpoints.count(isInZone)
-		if nearProxies == 0 {
-			continue
-		}
-		if load := float64(nearProxies*allEndpoints) / float64(nearEndpoints*allProxies); load > worst {
-			worst = load
-			description = fmt.Sprintf("zone %q has %d of %d proxies, but only %d of the %d endpoints of service %q",
-				zone.Zone, nearProxies, allProxies, nearEndpoints, allEndpoints, service)
+		if source, exists := a.st.Source(a.tenant, name); exists {
+			remedies = append(remedies, fmt.Sprintf("in source %q, set %s to %s", name, fields, locality.Choices(source.GetSpec())))
+		} else {
+			remedies = append(remedies, fmt.Sprintf(`use %s of "ecpctl endpoints put", or the locality in its file`, flags))
 		}
 	}
-	return description
+	return strings.Join(remedies, "; ")
 }
 
 // Pitfalls returns the settings of a revision's cluster that work badly with its preference.

@@ -88,7 +88,7 @@ func Content(st *fsm.State, proxy *fsmpb.Proxy, url, name, version string) ([]by
 		service, p := Split(name)
 		if e, exists := st.Endpoints(tenant, service); exists && p != "" {
 			assignment, _ := fsm.ServedEndpoints(e)
-			body, current := Rank(name, assignment, e.Index, PlaceOf(proxy.GetLocality()))
+			body, current := Rank(name, assignment, e.Index, ProxyOf(proxy.GetLocality(), proxy.GetBuild()))
 			return body, fsm.VersionHash(current) == hash
 		}
 	case fsm.TypeCluster:

@@ -8,6 +8,7 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 )
@@ -33,7 +34,7 @@ func TestRank(t *testing.T) {
 		"no locality":              {Zone, Place{}, []uint32{0, 0, 0, 0, 0, 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			body, _ := Rank(c.prefer.Name("web"), stored, 7, c.proxy)
+			body, _ := Rank(c.prefer.Name("web"), stored, 7, Proxy{Place: c.proxy})
 			var a endpointv3.ClusterLoadAssignment
 			if err := proto.Unmarshal(body, &a); err != nil {
 				t.Fatal(err)
@@ -49,6 +50,29 @@ func TestRank(t *testing.T) {
 	}
 }
 
+func TestOnlyGRPCJoinsLocalitiesWithoutAWeight(t *testing.T) {
+	weight := wrapperspb.UInt32(1)
+	stored := encoded.Marshal(&endpointv3.ClusterLoadAssignment{Endpoints: []*endpointv3.LocalityLbEndpoints{
+		{Locality: &corev3.Locality{Region: "eu", Zone: "1"}, LoadBalancingWeight: weight},
+		{Locality: &corev3.Locality{Region: "eu", Zone: "2"}},
+		{Locality: &corev3.Locality{Region: "us", Zone: "1"}, LoadBalancingWeight: weight},
+		{Locality: &corev3.Locality{Region: "eu", Zone: "1"}, Priority: 1},
+		{Locality: &corev3.Locality{Region: "eu", Zone: "2"}, Priority: 1, LoadBalancingWeight: weight},
+		{Locality: &corev3.Locality{Region: "us", Zone: "1"}, Priority: 1},
+		{Locality: &corev3.Locality{Region: "eu", Zone: "1"}, Priority: 2},
+	}})
+	for grpc, want := range map[bool][]uint32{false: {0, 1, 2, 3, 4, 5, 6}, true: {0, 1, 1, 2, 2, 2, 3}} {
+		body, _ := Rank(Zone.Name("web"), stored, 7, Proxy{Place{"eu", "1"}, grpc})
+		var got []uint32
+		for group := range encoded.Values(body, encoded.AssignmentLocalities) {
+			got = append(got, uint32(encoded.Uint(group, encoded.LocalityPriority)))
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("with GRPC %v, the priorities are %v, want %v", grpc, got, want)
+		}
+	}
+}
+
 func TestRankKeepsPrioritiesThatEnvoyCouldNotDivide(t *testing.T) {
 	a := &endpointv3.ClusterLoadAssignment{ClusterName: "web"}
 	for priority := range uint32(100) {
@@ -57,7 +81,7 @@ func TestRankKeepsPrioritiesThatEnvoyCouldNotDivide(t *testing.T) {
 			a.Endpoints = append(a.Endpoints, group)
 		}
 	}
-	body, _ := Rank(Zone.Name("web"), encoded.Marshal(a), 7, Place{Zone: "1"})
+	body, _ := Rank(Zone.Name("web"), encoded.Marshal(a), 7, Proxy{Place: Place{Zone: "1"}})
 	var got endpointv3.ClusterLoadAssignment
 	a.ClusterName = Zone.Name("web")
 	if err := proto.Unmarshal(body, &got); err != nil || !proto.Equal(&got, a) {
@@ -69,8 +93,8 @@ func TestRankKeepsPrioritiesThatEnvoyCouldNotDivide(t *testing.T) {
 func FuzzRank(f *testing.F) {
 	f.Add(encoded.Marshal(&endpointv3.ClusterLoadAssignment{Endpoints: []*endpointv3.LocalityLbEndpoints{
 		{Locality: &corev3.Locality{Region: "us"}}, {Locality: &corev3.Locality{Region: "eu", Zone: "1"}, Priority: 3},
-	}}), "web", "eu", "1")
-	f.Fuzz(func(t *testing.T, input []byte, service, region, zone string) {
+	}}), "web", "eu", "1", true)
+	f.Fuzz(func(t *testing.T, input []byte, service, region, zone string, grpc bool) {
 		var stored, ranked endpointv3.ClusterLoadAssignment
 		decoder := proto.UnmarshalOptions{DiscardUnknown: true}
 		if decoder.Unmarshal(input, &stored) != nil || service == "" || !utf8.ValidString(service) {
@@ -79,7 +103,7 @@ func FuzzRank(f *testing.F) {
 		if name, p := Split(Zone.Name(service)); name != service || p != Zone {
 			t.Fatalf("the derived name of %q splits into %q and %q", service, name, p)
 		}
-		body, _ := Rank(Zone.Name(service), encoded.Marshal(&stored), 7, Place{region, zone})
+		body, _ := Rank(Zone.Name(service), encoded.Marshal(&stored), 7, Proxy{Place{region, zone}, grpc})
 		if err := proto.Unmarshal(body, &ranked); err != nil || len(ranked.Endpoints) != len(stored.Endpoints) {
 			t.Fatalf("got %v, %v", &ranked, err)
 		}

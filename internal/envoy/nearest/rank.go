@@ -8,6 +8,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/encoded"
+	"github.com/org/envoy-control-plane/internal/envoy/proxyless"
 )
 
 // maxPriority is the highest priority that Envoy accepts.
@@ -18,6 +19,24 @@ type Place struct{ Region, Zone string }
 
 // PlaceOf returns the place of a proxy's locality, which may be nil.
 func PlaceOf(l *fsmpb.Locality) Place { return Place{l.GetRegion(), l.GetZone()} }
+
+// Proxy is all that the ranking reads of a proxy.
+type Proxy struct {
+	Place
+
+	// GRPC means that it is a gRPC client, which ignores localities without a weight.
+	GRPC bool
+}
+
+// ProxyOf describes a proxy by its locality, which may be nil, and its build.
+func ProxyOf(l *fsmpb.Locality, build string) Proxy {
+	return Proxy{Place: PlaceOf(l), GRPC: proxyless.IsGRPC(build)}
+}
+
+// weightOf returns the weight in a field of an encoded message, or 0 if it has none.
+func weightOf(message []byte, field protowire.Number) uint64 {
+	return encoded.Uint(encoded.Last(message, field), encoded.WrappedValue)
+}
 
 // placeOfGroup returns the place of an encoded LocalityLbEndpoints.
 func placeOfGroup(group []byte) Place {
@@ -60,15 +79,19 @@ func (p Preference) distance(proxy, endpoint Place) distance {
 	return elsewhere
 }
 
-// Rank returns the endpoints for a derived name, as a proxy at a place gets them. assignment is the result
+// Rank returns the endpoints for a derived name, as a proxy gets them. assignment is the result
 // of [fsm.ServedEndpoints], and index that of the endpoints. The distance divides each stored priority, so
 // a near standby still comes after a distant primary. The new priorities have no gaps, which gRPC rejects.
 // If there would be more than Envoy accepts, the stored ones stay.
-func Rank(name string, assignment []byte, index uint64, proxy Place) (body []byte, version string) {
+func Rank(name string, assignment []byte, index uint64, proxy Proxy) (body []byte, version string) {
 	_, p := Split(name)
+	distanceOf := func(group []byte) distance { return p.distance(proxy.Place, placeOfGroup(group)) }
+	if proxy.GRPC {
+		distanceOf = joinUnweighted(assignment, distanceOf)
+	}
 	orderOf := func(group []byte) uint64 {
 		stored := encoded.Uint(group, encoded.LocalityPriority)
-		return stored*uint64(distances) + uint64(p.distance(proxy, placeOfGroup(group)))
+		return stored*uint64(distances) + uint64(distanceOf(group))
 	}
 	var orders []uint64
 	for group := range encoded.Values(assignment, encoded.AssignmentLocalities) {
@@ -86,6 +109,26 @@ func Rank(name string, assignment []byte, index uint64, proxy Place) (body []byt
 	}
 	body = append(encoded.Append(nil, encoded.AssignmentName, []byte(name)), rest...)
 	return body, fsm.Version(index, fsm.ResourceHash(body, nil, 0))
+}
+
+// joinUnweighted returns distances with which no locality without a weight has a priority to itself. gRPC
+// drops such a locality, and would then reject the gap. It joins the farthest locality with a weight in
+// its stored priority, so that a standby stays a standby.
+func joinUnweighted(assignment []byte, distanceOf func(group []byte) distance) func(group []byte) distance {
+	farthest := map[uint64]distance{} // by stored priority
+	for group := range encoded.Values(assignment, encoded.AssignmentLocalities) {
+		if weightOf(group, encoded.LocalityWeight) > 0 {
+			stored := encoded.Uint(group, encoded.LocalityPriority)
+			farthest[stored] = max(farthest[stored], distanceOf(group))
+		}
+	}
+	return func(group []byte) distance {
+		joined, canJoin := farthest[encoded.Uint(group, encoded.LocalityPriority)]
+		if canJoin && weightOf(group, encoded.LocalityWeight) == 0 {
+			return joined
+		}
+		return distanceOf(group)
+	}
 }
 
 func withPriority(group []byte, priority int) []byte {

@@ -4,10 +4,12 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -15,12 +17,14 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
 // zoneBackend responds with the name of its zone, whose first two letters are the region.
@@ -32,7 +36,7 @@ type zoneBackend struct {
 	aborted *atomic.Int32
 }
 
-func (b *zoneBackend) start(t *testing.T) {
+func (b *zoneBackend) start(t testing.TB) {
 	t.Helper()
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", local.Loopback(b.port))
 	if err != nil {
@@ -170,6 +174,45 @@ func (z *zones) keepWriting() func() int {
 	return stop
 }
 
+// localityAt returns an item of an assignment's endpoints, with the ports on loopback.
+func localityAt(fields string, ports ...int) string {
+	var items []string
+	for _, port := range ports {
+		items = append(items, fmt.Sprintf("{endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: %d}}}}", port))
+	}
+	return fmt.Sprintf("{%s, lb_endpoints: [%s]}", fields, strings.Join(items, ", "))
+}
+
+// assignmentOf returns the document for a service's endpoints.
+func assignmentOf(service string, localities ...string) string {
+	return fmt.Sprintf("---\n\"@type\": type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment\n"+
+		"cluster_name: %s\nendpoints: [%s]\n", service, strings.Join(localities, ", "))
+}
+
+// exposeNear adds the site SERVICE.test to the proxy in eu-1.
+func (z *zones) exposeNear(service string, localities ...string) {
+	z.t.Helper()
+	z.ecpctl(0, assignmentOf(service, localities...), "endpoints", "put", "-f", "-", "--no-probe")
+	z.ecpctl(0, "", "expose", service+".test", service, "--no-tls", "--fleet", "eu-1", "--bind", "127.0.0.1",
+		"--http-port", strconv.Itoa(z.ports["eu-1"]), "--prefer", "zone", "--no-probe", "--wait")
+}
+
+// retriesNeighbours checks that no request reaches the standby while one of four primaries is down.
+func (z *zones) retriesNeighbours() {
+	primaries := freePorts(z.t, 3)
+	for _, port := range primaries {
+		(&zoneBackend{zone: "primary", port: port}).start(z.t)
+	}
+	z.exposeNear("cart",
+		localityAt("locality: {region: eu, zone: eu-1}", append(primaries, 1)...),
+		localityAt("locality: {region: us, zone: us-1}, priority: 1", z.backends["us-1"].port))
+	for i := range 40 {
+		if status, from, err := z.send(http.MethodPost, "eu-1", "cart.test", "/"); err != nil || from != "primary" {
+			z.t.Fatalf("POST %d got %d from %q: %v", i, status, from, err)
+		}
+	}
+}
+
 func TestRequestsStayNearTheirProxy(t *testing.T) {
 	t.Parallel()
 	const everywhere = "eu-1 eu-2 us-1"
@@ -177,6 +220,7 @@ func TestRequestsStayNearTheirProxy(t *testing.T) {
 	z.await(true, "plain.test", everywhere, everywhere, everywhere)
 	z.await(true, "regional.test", "eu-1 eu-2", "eu-1 eu-2", "us-1")
 	z.await(true, "shop.test", "eu-1", "eu-2", "us-1")
+	z.retriesNeighbours()
 	stopWriting := z.keepWriting()
 	z.want("shop.test", "eu-1", "eu-2", "us-1")
 
@@ -221,4 +265,85 @@ func TestRequestsStayNearTheirProxy(t *testing.T) {
 	z.await(false, "shop.test", everywhere, "eu-2", "us-1")
 	z.ecpctl(0, "", "rollback", "--fleet", "eu-1", "--to", "3", "--wait")
 	z.await(false, "shop.test", "eu-1", "eu-2", "us-1")
+}
+
+// gRPC ignores a locality without a weight, and rejects the endpoints if that leaves a priority empty.
+func TestGRPCPrefersLocalitiesWithAWeight(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, "")
+	names := namesOfGreeter()["plain"]
+	ports := map[string]int{}
+	for _, name := range []string{"ignored", "near", "far", "standby"} {
+		ports[name] = int(netip.MustParseAddrPort(startGreeter(t)).Port())
+	}
+	const preference = "type: EDS\nmetadata: {filter_metadata: {ecp.internal/nearest: {prefer: zone}}}\n"
+	route, _ := strings.CutSuffix(names.routeTo("a", "127.0.0.1:1"), grpcEndpoints("a", "1"))
+	endpoints := assignmentOf("a",
+		localityAt("locality: {region: eu, zone: eu-1}", ports["ignored"]),
+		localityAt("locality: {region: eu, zone: eu-2}, load_balancing_weight: 1", ports["near"]),
+		localityAt("locality: {region: us, zone: us-1}, load_balancing_weight: 1", ports["far"]),
+		localityAt("locality: {region: eu, zone: eu-1}, load_balancing_weight: 1, priority: 1", ports["standby"]))
+	documents := names.withFilter(faultFilter) + strings.Replace(route, "type: EDS\n", preference, 1) + endpoints
+	c.ecpctl(0, documents, "apply", "-f", "-", "--fleet", "mesh")
+
+	options := c.ecpctl(0, "", "bootstrap", "app", "--fleet", "mesh", "--grpc", "--region", "eu", "--zone", "eu-1")
+	conn := dialXDS(t, names.target, []byte(options))
+	near := local.Loopback(ports["near"])
+	testkit.Eventually(t, "the nearest locality with a weight gets a call", func() error { return greets(conn, near) })
+	for range 20 {
+		if err := greets(conn, near); err != nil {
+			t.Fatal(err)
+		}
+	}
+	testkit.Eventually(t, "the client's configuration shows its ranking", func() error {
+		var config any
+		err := get(c.urls[0]+"/api/v1/tenants/default/proxies/app/config", &config)
+		if text := fmt.Sprint(config); err != nil || !strings.Contains(text, "priority:2") || strings.Contains(text, "priority:3") {
+			return fmt.Errorf("%.2000s: %w", text, err)
+		}
+		return nil
+	})
+}
+
+// droppingPort returns a port that ignores new connections, because its listen queue is full.
+func droppingPort(t *testing.T) int {
+	t.Helper()
+	port := freePorts(t, 1)[0]
+	socket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = syscall.Close(socket) })
+	address := &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}, Port: port}
+	if err := errors.Join(syscall.Bind(socket, address), syscall.Listen(socket, 0)); err != nil {
+		t.Fatal(err)
+	}
+	queued, err := new(net.Dialer).DialContext(t.Context(), "tcp", local.Loopback(port))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = queued.Close() })
+	return port
+}
+
+// TestFailoverFromDroppedPackets logs how long a request waits for a zone, or for a region with two zones,
+// whose endpoints have not been ejected yet. For HTTP/1.1, the cluster's idle timeout ends each attempt
+// before its connect timeout does.
+func TestFailoverFromDroppedPackets(t *testing.T) {
+	short.Soak(t)
+	t.Parallel()
+	z := startZones(t)
+	z.await(true, "shop.test", "eu-1", "eu-2", "us-1")
+	for lost, neighbour := range map[string]int{"zone": z.backends["eu-2"].port, "region": droppingPort(t)} {
+		z.exposeNear(lost,
+			localityAt("locality: {region: eu, zone: eu-1}", droppingPort(t), droppingPort(t)),
+			localityAt("locality: {region: eu, zone: eu-2}", neighbour),
+			localityAt("locality: {region: us, zone: us-1}", z.backends["us-1"].port))
+		start := time.Now()
+		status, from, err := z.send(http.MethodPost, "eu-1", lost+".test", "/")
+		if err != nil || status != http.StatusOK {
+			t.Fatalf("without its %s, a POST got %d %q: %v", lost, status, from, err)
+		}
+		t.Logf("without its %s, a POST reached %s after %v", lost, from, time.Since(start))
+	}
 }
