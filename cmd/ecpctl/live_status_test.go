@@ -150,3 +150,15 @@ func TestSiteIsNotRenewedAfterAnAutomaticRollback(t *testing.T) {
 	p.run("", "sites").prints("shop.example.com").omits("not renewed")
 	p.run("", "certificates get www.example.com").exits(cli.ExitDone)
 }
+
+func TestEndpointsGetALocality(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(t)
+	p.run("", "endpoints put web 10.0.0.5:80 --region eu --zone eu-1a").exits(cli.ExitDone)
+	p.run("", "endpoints get web").prints("eu/eu-1a")
+	p.run("", "endpoints put web 10.0.0.5:80 --zone eu-1b").exits(cli.ExitDone)
+	p.run("", "endpoints get web").prints(" /eu-1b")
+	for _, flag := range []string{"--zone a", "--region eu"} {
+		p.writesNothing("", "endpoints put -f - "+flag).complains("set each locality in the file")
+	}
+}

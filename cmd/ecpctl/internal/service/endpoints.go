@@ -117,6 +117,7 @@ func sourcesOf(e *wire.Endpoints) map[int]string {
 func endpointsPut(env *cli.Env) *cobra.Command {
 	var files []string
 	var empty bool
+	var at wire.Locality
 	cmd := &cobra.Command{
 		Use:   "put {SERVICE HOST:PORT... | SERVICE --empty | -f FILE}",
 		Short: "Replace the endpoints of a service",
@@ -124,12 +125,15 @@ func endpointsPut(env *cli.Env) *cobra.Command {
 whose cluster_name is the service name. Addresses must be IP addresses, because Envoy does not
 resolve host names in EDS. To stop all traffic to the service, use --empty.
 
+--region and --zone apply to all addresses. For several zones, use a file with one locality for each.
+
 If a service discovery source manages the service, use --add to serve these endpoints alongside the
 discovered ones, or --instead to override the source until you run "ecpctl endpoints delete".
 
 If the new endpoints all fail a probe while the current ones work, the command asks before it writes
 them. Without a terminal, it only prints a notice.`,
 		Example: `  ecpctl endpoints put web 10.0.0.1:8080 10.0.0.2:8080
+  ecpctl endpoints put web 10.0.0.1:8080 --region eu --zone eu-1a
   ecpctl endpoints put -f endpoints.yaml`,
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(serviceNames)),
 	}
@@ -138,8 +142,10 @@ them. Without a terminal, it only prints a notice.`,
 	change.AddProbeFlag(cmd, f)
 	cmd.Flags().StringArrayVarP(&files, "filename", "f", nil, "`FILE`, directory, or - for standard input; repeatable")
 	cmd.Flags().BoolVar(&empty, "empty", false, "store an empty list, so that proxies stop sending traffic to the service")
+	cmd.Flags().StringVar(&at.Region, "region", "", "region of the addresses")
+	cmd.Flags().StringVar(&at.Zone, "zone", "", "zone of the addresses")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
-		p, err := endpointsPlan(env, files, args, empty)
+		p, err := endpointsPlan(env, files, args, empty, at)
 		if err != nil {
 			return err
 		}
@@ -159,7 +165,7 @@ func addPart(cmd *cobra.Command) func() string {
 }
 
 // endpointsPlan makes a plan of the files, or of a service and its addresses.
-func endpointsPlan(env *cli.Env, files, args []string, empty bool) (*change.Plan, error) {
+func endpointsPlan(env *cli.Env, files, args []string, empty bool, at wire.Locality) (*change.Plan, error) {
 	onlyService := len(args) == 1 && len(files) == 0
 	if empty && !onlyService {
 		return nil, cli.Misuse("--empty needs a service, and accepts no addresses or files")
@@ -168,12 +174,15 @@ func endpointsPlan(env *cli.Env, files, args []string, empty bool) (*change.Plan
 		if len(args) > 0 {
 			return nil, cli.Misuse("specify either files or a service and its addresses, not both")
 		}
+		if at != (wire.Locality{}) {
+			return nil, cli.Misuse("--region and --zone apply only to addresses; with -f, set each locality in the file")
+		}
 		return change.ReadLivePlan(env, envoyfile.TypeEndpoints, files)
 	}
 	if len(args) < 2 && !empty {
 		return nil, cli.Misuse("specify a service and its addresses, or -f; to remove all endpoints, use --empty, or \"ecpctl endpoints delete\" for an unused service")
 	}
-	raw, err := newAssignment(args[0], args[1:])
+	raw, err := newAssignment(args[0], args[1:], at)
 	if err != nil {
 		return nil, err
 	}
@@ -210,9 +219,9 @@ with --empty.`,
 	return cmd
 }
 
-// newAssignment makes a ClusterLoadAssignment of addresses. It has a locality and its weight, which make no difference to
-// Envoy: gRPC rejects endpoints without a locality, and ignores localities without a weight.
-func newAssignment(service string, hostPorts []string) (json.RawMessage, error) {
+// newAssignment makes a ClusterLoadAssignment of addresses. It always has a locality and its weight,
+// because gRPC rejects endpoints without a locality, and ignores localities without a weight.
+func newAssignment(service string, hostPorts []string, locality wire.Locality) (json.RawMessage, error) {
 	type object = map[string]any
 	hosts := []object{}
 	for _, at := range hostPorts {
@@ -230,7 +239,7 @@ func newAssignment(service string, hostPorts []string) (json.RawMessage, error) 
 	}
 	return json.Marshal(object{
 		"@type": envoyfile.TypeEndpoints, "cluster_name": service,
-		"endpoints": []object{{"locality": object{}, "load_balancing_weight": 1, "lb_endpoints": hosts}},
+		"endpoints": []object{{"locality": locality, "load_balancing_weight": 1, "lb_endpoints": hosts}},
 	})
 }
 
