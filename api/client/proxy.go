@@ -31,6 +31,7 @@ type ProxyFilter struct {
 	Revision *string
 	// Labels have the form NAME=VALUE. A proxy must match all of them.
 	Labels []string
+	Region *string
 }
 
 func (q ProxyQuery) query() url.Values {
@@ -39,7 +40,8 @@ func (q ProxyQuery) query() url.Values {
 	if f == nil {
 		return query
 	}
-	for name, value := range map[string]*string{"zone": f.Zone, "build": f.Build, "node": f.Node, "revision": f.Revision} {
+	values := map[string]*string{"region": f.Region, "zone": f.Zone, "build": f.Build, "node": f.Node, "revision": f.Revision}
+	for name, value := range values {
 		if value != nil {
 			query.Set(name, *value)
 		}
@@ -55,8 +57,8 @@ func (c *Client) Proxies(ctx context.Context, q ProxyQuery) iter.Seq2[wire.Proxy
 	return pages[wire.Proxy](ctx, c, c.ofTenant("proxies"), q.query(), rowsPerPage)
 }
 
-// ProxyGroups counts the selected proxies for each value of a key, which is "zone", "build", "node",
-// "fleet", "revision" or "label:NAME".
+// ProxyGroups counts the selected proxies for each value of a key, which is "region", "zone",
+// "build", "node", "fleet", "revision" or "label:NAME".
 func (c *Client) ProxyGroups(ctx context.Context, by string, q ProxyQuery) iter.Seq2[wire.ProxyGroup, error] {
 	query := q.query()
 	query.Set("by", by)

@@ -22,7 +22,7 @@ const groupsPath = "/api/v1/tenants/default/proxy-groups"
 
 // modelProxy is the truth about a proxy, from which both its record and the nodes' reports follow.
 type modelProxy struct {
-	id, fleet, zone, build, rack string
+	id, fleet, region, zone, build, rack string
 	// streams are ordered from the oldest to the newest.
 	streams []modelStream
 	rejects bool
@@ -67,7 +67,7 @@ func newModelFleets(t *testing.T, seed uint64, churn bool, options ...option) *m
 	for i := range 30 {
 		p := modelProxy{
 			id: fmt.Sprint("p", i), fleet: pick("edge", "edge", "mesh"), zone: pick("a", "b", ""),
-			build: pick("1.37", "1.40"), rack: pick("r7", "r70", ""),
+			build: pick("1.37", "1.40"), rack: pick("r7", "r70", ""), region: pick("eu", "eu-west", ""),
 		}
 		for range []int{0, 1, 1, 1, 1, 2, 3}[random.IntN(7)] {
 			s := modelStream{node: pick("n1", "n2", "n3"), state: fsmpb.ProxySync_SYNCED, revision: 3, recorded: true, open: true}
@@ -104,7 +104,8 @@ func (m *modelFleets) record(t *testing.T, p modelProxy) {
 	}
 	begin := func(node string) uint64 {
 		connected := &fsmpb.ProxyReport_Connected{
-			Fleet: p.fleet, Peer: "10.0.0.1:1", Protocol: "delta", Build: p.build, Locality: &fsmpb.Locality{Zone: p.zone},
+			Fleet: p.fleet, Peer: "10.0.0.1:1", Protocol: "delta", Build: p.build,
+			Locality: &fsmpb.Locality{Region: p.region, Zone: p.zone},
 		}
 		if p.rack != "" {
 			connected.Labels = map[string]string{"rack": p.rack}
@@ -164,7 +165,7 @@ func (m *modelFleets) gather(q *fsmpb.Query) (answers []*fsmpb.Answer, failed ma
 
 // attributes returns a proxy's status and everything by which it can be grouped.
 func (m *modelFleets) attributes(p modelProxy) map[string]string {
-	out := map[string]string{"fleet": p.fleet, "zone": p.zone, "build": p.build, "label:rack": p.rack}
+	out := map[string]string{"fleet": p.fleet, "region": p.region, "zone": p.zone, "build": p.build, "label:rack": p.rack}
 	var revisions []uint64
 	allSynced := true
 	for _, s := range p.streams {
@@ -256,7 +257,7 @@ func TestProxyGroups(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(6) {
 		m := newModelFleets(t, seed, seed%2 == 1)
-		for _, by := range []string{"fleet", "zone", "build", "node", "revision", "label:rack"} {
+		for _, by := range []string{"fleet", "region", "zone", "build", "node", "revision", "label:rack"} {
 			groups := allPages[wire.ProxyGroup](m.rig, groupsPath, url.Values{"by": {by}})
 			want := m.wantGroups(by)
 			if len(groups) != len(want) {

@@ -50,8 +50,9 @@ func (x *proxiesTest) report(r *fsmpb.ProxyReport) {
 func (x *proxiesTest) connect(id, fleet, zone, build string, labels map[string]string) {
 	x.t.Helper()
 	x.streams[id] = x.batch + 1
+	locality := &fsmpb.Locality{Region: map[string]string{"a": "eu", "b": "us"}[zone], Zone: zone}
 	x.report(&fsmpb.ProxyReport{Id: id, Report: &fsmpb.ProxyReport_Connected_{Connected: &fsmpb.ProxyReport_Connected{
-		Fleet: fleet, Peer: "10.0.0.9:1", Protocol: "delta", Build: build, Locality: &fsmpb.Locality{Zone: zone}, Labels: labels,
+		Fleet: fleet, Peer: "10.0.0.9:1", Protocol: "delta", Build: build, Locality: locality, Labels: labels,
 	}}})
 }
 
@@ -89,6 +90,9 @@ func TestProxyFilters(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--zone a":                              "a1 a2",
 		"list --zone a":                         "a1 a2",
+		"--region eu":                           "a1 a2",
+		"--region=":                             "n1",
+		"--region eu --zone b":                  "",
 		"--zone=":                               "n1",
 		"--build envoy/1.37.2":                  "a2",
 		"--node cp-0 --zone b":                  "b1",
@@ -123,6 +127,8 @@ b     4        0       1        0         3             0
 	}
 	for flags, want := range map[string][]string{
 		"build":                 {"envoy/1.37.2", "envoy/1.39.3"},
+		"region":                {"", "eu", "us"},
+		"zone --region us":      {"b"},
 		"node":                  {"", "cp-0"},
 		"fleet":                 {"edge", "mesh"},
 		"fleet --limit 1":       {"edge"},
@@ -158,6 +164,9 @@ func TestProxyFlagsAreChecked(t *testing.T) {
 		"proxies --limit -1":                         "must not be negative",
 		"proxies a1 --group zone":                    "either a proxy ID or --group",
 		"proxies get a1 --zone a":                    "either a proxy ID or --zone",
+		"proxies get a1 --region eu":                 "either a proxy ID or --region",
+		"proxies delete b2 --region us":              "either a proxy ID or --region",
+		"proxies delete --yes --region=":             "--region has an empty value",
 		"proxies delete":                             "or a filter",
 		"proxies delete --yes":                       "or a filter",
 		"delete proxies --yes":                       "or a filter",
@@ -205,6 +214,24 @@ func TestProxyFlagsNeedNewerNodes(t *testing.T) {
 	ecpctl(t, s.url, "", "proxies", "--status", "rejected", "--limit", "1").exits(cli.ExitDone).prints("edge-1")
 }
 
+func TestProxyRegionsNeedNewerNodes(t *testing.T) {
+	t.Parallel()
+	s := newCanned(t)
+	refuse := func(w http.ResponseWriter, r *http.Request, _ []byte) {
+		path := "query.by"
+		if r.URL.Query().Has("region") {
+			path = "query.region"
+		}
+		problem(w, wire.CodeInvalidParameter, wire.FieldError{Path: path})
+	}
+	s.onFunc("GET /tenants/default/proxies", refuse)
+	s.onFunc("GET /tenants/default/proxy-groups", refuse)
+	for _, flags := range []string{"--region eu", "--group region", "--group zone --region eu", "delete --region eu --yes"} {
+		ecpctl(t, s.url, "", strings.Fields("proxies "+flags)...).exits(cli.ExitFailed).
+			complains("proxies by region", "upgrade the nodes first")
+	}
+}
+
 func TestDeleteProxiesByFilter(t *testing.T) {
 	t.Parallel()
 	x := newProxiesTest(t)
@@ -212,6 +239,7 @@ func TestDeleteProxiesByFilter(t *testing.T) {
 	x.run("proxies delete --fleet edge --zone b").exits(cli.ExitFailed).
 		complains("2 disconnected proxies in fleet edge: b2, b3", "Nothing was written", "--yes")
 	x.lists("--status disconnected", "b2 b3 m1")
+	x.run("proxies delete --region eu --yes").exits(cli.ExitDone).complains("No disconnected proxy matches")
 	x.run("proxies delete --zone a").exits(cli.ExitDone).complains("No disconnected proxy matches")
 	x.run("proxies delete --fleet edge --zone b --yes").exits(cli.ExitDone).prints("2 proxies deleted")
 	x.lists("", "a1 a2 b1 m1 n1")

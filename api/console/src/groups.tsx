@@ -1,4 +1,4 @@
-// Counts of proxies by fleet, zone, build, node, revision or label. Every count links to its proxies.
+// Counts of proxies by fleet, region, zone, build, node, revision or label. Every count links to its proxies.
 import { useEffect, useState } from "preact/hooks";
 import { FleetState } from "./fleets";
 import { severity } from "./health";
@@ -7,7 +7,7 @@ import { link, parameters, setParameter } from "./route";
 import { Rows } from "./rows";
 import type { Fleet, ProxyGroup, ProxyGroupList, TrafficSummary } from "./wire";
 
-const keys = ["fleet", "zone", "build", "node", "revision"];
+const keys = ["fleet", "region", "zone", "build", "node", "revision"];
 const labelPrefix = "label:";
 const states = ["synced", "pending", "rejected", "disconnected"] as const;
 

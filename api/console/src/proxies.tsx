@@ -11,7 +11,7 @@ const pageSize = 50;
 const statuses = ["connected", "synced", "pending", "rejected", "disconnected"];
 
 /** The exact filters of the API. An empty value selects the proxies without such a value. */
-const exactFilters = ["fleet", "zone", "build", "node", "revision", "label"];
+const exactFilters = ["fleet", "region", "zone", "build", "node", "revision", "label"];
 
 type Filter = [name: string, value: string];
 
@@ -34,7 +34,7 @@ export function FleetProxies({ tenant, fleet }: { tenant: string; fleet?: string
   return (
     <section aria-label="Proxies">
       <div class="row filters">
-        <SearchField label="Search proxies" hint="ID, address, zone, build, label=value" />
+        <SearchField label="Search proxies" hint="ID, address, region, zone, build, label=value" />
         <select aria-label="Status" value={status} onChange={(e) => setParameter("status", e.currentTarget.value)}>
           <option value="">Any status</option>
           {statuses.map((s) => <option key={s}>{s}</option>)}
@@ -60,9 +60,10 @@ function ActiveFilter({ filter: [name, value] }: { filter: Filter }) {
 }
 
 function ProxyTable({ tenant, proxies, withFleet }: { tenant: string; proxies: Proxy[]; withFleet: boolean }) {
+  const withRegions = proxies.some((p) => p.locality?.region);
   return (
     <table>
-      <thead><tr><th>Proxy</th>{withFleet && <th class="medium">Fleet</th>}<th>State</th><th>Revision</th><th class="wide">Build</th><th class="wide">Zone</th><th class="wide">Node</th><th class="wide">Since</th></tr></thead>
+      <thead><tr><th>Proxy</th>{withFleet && <th class="medium">Fleet</th>}<th>State</th><th>Revision</th><th class="wide">Build</th>{withRegions && <th class="wide">Region</th>}<th class="wide">Zone</th><th class="wide">Node</th><th class="wide">Since</th></tr></thead>
       <tbody>
         {proxies.map((p) => (
           <tr key={p.id}>
@@ -71,6 +72,7 @@ function ProxyTable({ tenant, proxies, withFleet }: { tenant: string; proxies: P
             <td><ProxyState proxy={p} /></td>
             <td>{p.revision || "–"}{p.due !== p.revision && <small> (desired: {p.due})</small>}</td>
             <td class="wide">{p.build || "–"}</td>
+            {withRegions && <td class="wide">{p.locality?.region || "–"}</td>}
             <td class="wide">{p.locality?.zone || "–"}</td>
             <td class="wide">{[...new Set(p.streams.map((s) => s.node))].join(", ") || "–"}</td>
             <td class="wide"><Ago at={p.changed_at} /></td>

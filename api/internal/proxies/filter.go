@@ -21,6 +21,8 @@ func attributeNamed(name string) attribute {
 	switch name {
 	case "fleet":
 		return func(m member) string { return m.row.GetFleet() }
+	case "region":
+		return func(m member) string { return m.row.GetLocality().GetRegion() }
 	case "zone":
 		return func(m member) string { return m.row.GetLocality().GetZone() }
 	case "build":
@@ -65,7 +67,7 @@ type filter struct {
 
 // filterParameters are the query parameters that parseFilter reads.
 func filterParameters() []string {
-	return []string{"fleet", "status", "search", "zone", "build", "node", "revision", "label"}
+	return []string{"fleet", "status", "search", "region", "zone", "build", "node", "revision", "label"}
 }
 
 // parseFilter reads a request's filter, which selects only proxies that the caller may see.
@@ -77,7 +79,7 @@ func parseFilter(c *rest.Call) (*filter, error) {
 	if err := f.requireStatus(c.Query.Get("status")); err != nil {
 		return nil, err
 	}
-	for _, name := range []string{"zone", "build", "node"} {
+	for _, name := range []string{"region", "zone", "build", "node"} {
 		if c.Query.Has(name) {
 			f.requireValue(name, c.Query.Get(name))
 		}

@@ -83,7 +83,7 @@ func (s *Service) listProxyGroups(c *rest.Call, st *fsm.State) (any, error) {
 	by := c.Query.Get("by")
 	valueOf := attributeNamed(by)
 	if valueOf == nil {
-		return nil, problem.InvalidParameter("by", "must be zone, build, node, fleet, revision or label:NAME")
+		return nil, problem.InvalidParameter("by", "must be region, zone, build, node, fleet, revision or label:NAME")
 	}
 	f, err := parseFilter(c)
 	if err != nil {

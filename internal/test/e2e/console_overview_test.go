@@ -55,9 +55,10 @@ func (s *simulator) connect(t *testing.T, batches ...proxyBatch) (stop func()) {
 	var live atomic.Int64
 	before := s.started
 	for _, p := range batches {
+		region, _, _ := strings.Cut(p.zone, "-")
 		for range p.count {
 			node := &corev3.Node{
-				Id: fmt.Sprintf("%s-%03d", p.fleet, s.started), Cluster: p.fleet, Locality: &corev3.Locality{Zone: p.zone},
+				Id: fmt.Sprintf("%s-%03d", p.fleet, s.started), Cluster: p.fleet, Locality: &corev3.Locality{Region: region, Zone: p.zone},
 				UserAgentName: "envoy", UserAgentVersionType: &corev3.Node_UserAgentVersion{UserAgentVersion: p.build},
 			}
 			if p.rack != "" {
@@ -215,6 +216,13 @@ func (b *browser) regroup() {
 	b.choose("edge")
 	b.shows(".groups tbody", "^eu-1a 60 60 0 0 0 100% eu-1b 60 60 0 0 0 0% eu-1c 60 60 0 0 0 0%$")
 	b.sees("ecpctl proxies --fleet edge --group zone")
+
+	b.press("Overview")
+	b.choose("region")
+	b.shows(".groups tbody", "^eu 294 .* no region 2 2 0 0 0 100%$")
+	b.click(".groups tr:last-child .shares .synced")
+	b.listsProxies(2)
+	b.sees("--region ''")
 
 	b.press("Overview")
 	b.choose("build")

@@ -57,7 +57,7 @@ proxies without such a value.`,
 		if len(args) == 0 {
 			return list.show(cmd.Context(), env, c, q)
 		}
-		if name := firstGiven(cmd, "zone", "build", "node", "revision", "label", "group", "limit"); name != "" {
+		if name := firstGiven(cmd, "region", "zone", "build", "node", "revision", "label", "group", "limit"); name != "" {
 			return cli.Misuse("specify either a proxy ID or --%s, not both", name)
 		}
 		// "proxies get" and "get proxy" have no subcommands, and check the proxy's fleet. The form without

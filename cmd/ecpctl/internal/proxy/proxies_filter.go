@@ -17,13 +17,14 @@ import (
 var statuses = []string{wire.StatusConnected, wire.StatusDisconnected, wire.SyncSynced, wire.SyncPending, wire.SyncRejected}
 
 // filterFlags are the names of the flags of a filter.
-var filterFlags = []string{"fleet", "status", "search", "zone", "build", "node", "revision", "label"}
+var filterFlags = []string{"fleet", "status", "search", "region", "zone", "build", "node", "revision", "label"}
 
 // filter has the flags that select proxies.
 type filter struct {
-	fleet, status, search       string
-	zone, build, node, revision string
-	labels                      []string
+	fleet, status, search string
+	region, zone          string
+	build, node, revision string
+	labels                []string
 }
 
 // addFlags adds the flags. verb starts their descriptions.
@@ -32,7 +33,8 @@ func (f *filter) addFlags(cmd *cobra.Command, verb string) {
 	flags := cmd.Flags()
 	cli.AddCheckedFleetFlag(cmd, &f.fleet, only+"in this fleet")
 	flags.StringVar(&f.status, "status", "", only+"with this status: connected, disconnected, synced, pending or rejected")
-	flags.StringVar(&f.search, "search", "", only+"whose ID, address, zone, Envoy build or labels (as name=value) contain these `WORDS`")
+	flags.StringVar(&f.search, "search", "", only+"whose ID, address, region, zone, Envoy build or labels (as name=value) contain these `WORDS`")
+	flags.StringVar(&f.region, "region", "", only+"in this region")
 	flags.StringVar(&f.zone, "zone", "", only+"in this zone")
 	flags.StringVar(&f.build, "build", "", only+"with this build, such as envoy/1.37.2")
 	flags.StringVar(&f.node, "node", "", only+"that are connected to this control plane node")
@@ -52,7 +54,8 @@ func (f *filter) query(cmd *cobra.Command) (client.ProxyQuery, error) {
 	q := client.ProxyQuery{
 		Fleet: f.fleet, Status: f.status, Search: f.search,
 		Exact: &client.ProxyFilter{
-			Zone: given("zone", f.zone), Build: given("build", f.build), Node: given("node", f.node),
+			Region: given("region", f.region), Zone: given("zone", f.zone),
+			Build: given("build", f.build), Node: given("node", f.node),
 			Revision: given("revision", f.revision), Labels: f.labels,
 		},
 	}
@@ -77,9 +80,12 @@ func firstGiven(cmd *cobra.Command, names ...string) string {
 	return ""
 }
 
-// explainOlder replaces the error of a node that predates the exact filters. The filter has checked
-// their values, so newer nodes accept them.
+// explainOlder replaces the error of a node that predates the exact filters, or the regions among them.
+// Their values and the key of the groups have been checked, so newer nodes accept them.
 func explainOlder(err error, problem string) error {
+	if cli.Unsupported(err, "query.region", "query.by") {
+		return cli.NeedsUpgrade(errors.New("the nodes cannot filter or group proxies by region"))
+	}
 	if cli.Unsupported(err, "query.status", "query.zone", "query.build", "query.node", "query.revision", "query.label") {
 		return cli.NeedsUpgrade(errors.New(problem))
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // groupKeys are the values of --group, apart from labels.
-var groupKeys = []string{"zone", "build", "node", "fleet", "revision"}
+var groupKeys = []string{"region", "zone", "build", "node", "fleet", "revision"}
 
 // listOptions are the flags of "ecpctl proxies list".
 type listOptions struct {
@@ -25,7 +25,7 @@ type listOptions struct {
 
 func (o *listOptions) addFlags(cmd *cobra.Command) {
 	o.filter.addFlags(cmd, "show")
-	cmd.Flags().StringVar(&o.group, "group", "", "count the proxies by this `KEY`: zone, build, node, fleet, revision or label:NAME")
+	cmd.Flags().StringVar(&o.group, "group", "", "count the proxies by this `KEY`: region, zone, build, node, fleet, revision or label:NAME")
 	cmd.Flags().IntVar(&o.limit, "limit", 0, "maximum number of rows to show; 0 shows all")
 	cli.CompleteFlag(cmd, "group", cli.OneOf(strings.Join(groupKeys, " ")))
 }
@@ -42,15 +42,16 @@ func (o *listOptions) show(ctx context.Context, env *cli.Env, c *client.Client, 
 	heading, isLabel := strings.CutPrefix(o.group, "label:")
 	namesLabel := isLabel && heading != ""
 	if !namesLabel && !slices.Contains(groupKeys, o.group) {
-		return cli.Misuse("--group must be zone, build, node, fleet, revision or label:NAME, got %q", o.group)
+		return cli.Misuse("--group must be region, zone, build, node, fleet, revision or label:NAME, got %q", o.group)
 	}
 	env.SetCSVColumns(groupColumns)
-	return showUpTo(env, c.ProxyGroups(ctx, o.group, q), o.limit, func(t *cli.Table, groups ...wire.ProxyGroup) {
+	err := showUpTo(env, c.ProxyGroups(ctx, o.group, q), o.limit, func(t *cli.Table, groups ...wire.ProxyGroup) {
 		t.Row(strings.ToUpper(heading), "PROXIES", "SYNCED", "PENDING", "REJECTED", "DISCONNECTED", "NEWEST")
 		for _, g := range groups {
 			t.Row(g.Value, g.Proxies, g.Synced, g.Pending, g.Rejected, g.Disconnected, g.Newest)
 		}
 	})
+	return explainOlder(err, "the nodes cannot group proxies")
 }
 
 // showUpTo prints at most limit items, or all if limit is 0, and says so if there are more.
