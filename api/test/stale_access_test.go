@@ -197,7 +197,7 @@ func TestNoRouteActsForARevokedToken(t *testing.T) {
 
 func TestNoRouteRespondsFromAStateWithTheRevocation(t *testing.T) {
 	t.Parallel()
-	forEachGuardedRoute(t, func(t *testing.T, r accessRig, route api.Route) {
+	forEachGuardedRoute(t, func(_ *testing.T, r accessRig, route api.Route) {
 		reads := r.readsToAuthenticate()
 		r.revokeElsewhere()
 		r.follower.catchesUpAt.Store(r.follower.reads.Load() + reads)
