@@ -467,7 +467,7 @@ fi
 if [ "$level" -ge 35 ]; then # This rollout awaits approval.
   ecpctl rollout pause --keep --fleet staging
 fi
-if [ "$level" -ge 36 ]; then # A proxy restarts twice, and is held until the change is aborted.
+if [ "$level" -ge 36 ]; then # A proxy keeps restarting, and is held until the change is aborted.
   api PUT /api/v1/tenants/default/fleets/looping '{"settings": {"strategy": {"steps": [{"percent": 100}], "bake": "1h"}}}'
   sample "$third" | apply looping -m "first of looping"
   envoy steady looping
@@ -476,7 +476,7 @@ if [ "$level" -ge 36 ]; then # A proxy restarts twice, and is held until the cha
   sample "$third" | apply looping --wait=healthy
   sample "$third" 's/timeout: 15s/timeout: 5s/' | apply looping -m "is accused" --wait=1m
   sick() { ecpctl proxies get sick -o json | jq -e "$1" >"$work/sick.json"; }
-  for restarts in 1 2; do
+  for restarts in $(seq $((level < 40 ? 2 : 3))); do # Without mTLS, level 40 needs three restarts.
     within 60 "the proxy has the change" sick '.revision == 2'
     kill -KILL "${envoys[-1]}"
     unset 'envoys[-1]'

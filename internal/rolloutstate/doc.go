@@ -51,7 +51,8 @@
 //   - experiment: the roles that the leader has given to a fleet's restarting proxies, to find out
 //     whether a revision crashes them. A proxy with a role is a subject.
 //   - held: the proxy gets the baseline instead of its assigned revision.
-//   - released: an operator's write has ended the hold, which lasts until that write reaches the proxy.
+//   - released: an operator has ended the hold. After a write, it lasts until that write reaches the proxy.
+//   - proven crash: a restart whose process ended its mTLS connection without close_notify.
 //   - sick: it keeps restarting even with the baseline.
 //   - set aside: it is no canary, because it is a subject that has not been cleared.
 //   - flapping: it has recently restarted twice with a stable revision.
