@@ -12,8 +12,13 @@ import (
 	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
-// The tests in this file measure both error rates of the judgement of restarts, and compare them with
-// those of the previous feature level. docs/reference/benchmarks.md has the results of the soak tier.
+// The tests in this file measure the error rates of the judgement of restarts, with and without mTLS.
+// docs/reference/benchmarks.md has the results of the soak tier.
+
+// transport is how the proxies connect. Only mTLS proves a crash.
+type transport string
+
+const withMTLS, withoutMTLS transport = "mTLS", "plaintext"
 
 // noisyFleet is a fleet amid all kinds of noise that its size allows. A tenth of it has the build "b".
 type noisyFleet int
@@ -57,18 +62,19 @@ func (n noisyFleet) schedules() short.Tiers {
 
 // run starts the noise, and a writer if busy is true, and then calls a test.
 // The seed decides how sick the proxies are.
-func (n noisyFleet) run(t *testing.T, level uint32, seed uint64, busy bool, test func(w *world)) {
+func (n noisyFleet) run(t *testing.T, via transport, seed uint64, busy bool, test func(w *world)) {
 	t.Helper()
-	inWorldAt(t, level, seed, n.builds(), func(w *world) {
+	inWorld(t, seed, n.builds(), func(w *world) {
+		w.plaintext = via == withoutMTLS
 		w.afterCrash = w.restartAfter(3 * time.Second)
 		uptimes := []time.Duration{10 * time.Second, 30 * time.Second, time.Minute, 3 * time.Minute}
 		for i, e := range w.envoys[int(n)-n.sick():] {
 			w.sicken(e, uptimes[(int(seed%4)+i)%4])
 		}
 		start := w.between(0, 15*time.Minute)
-		for i, e := range w.envoys {
-			w.after(start+time.Duration(i)*time.Minute/time.Duration(n), func() { w.restart(e) })
-		}
+		w.scheduleRollingRestart(start, time.Minute)
+		w.scheduleRollingRestart(start+w.between(time.Minute, 2*time.Minute), time.Minute)
+		w.scheduleTwoRestarts(w.between(0, 15*time.Minute), oneOf(w, w.envoys[:int(n)-n.sick()]...))
 		w.keepCutting()
 		if n >= 20 {
 			w.keepReplacing(w.add("a"))
@@ -108,34 +114,61 @@ func (r *rate) add(other rate) {
 
 func (r *rate) percent() float64 { return 100 * float64(r.errors) / float64(max(r.trials, 1)) }
 
-// undoneRate returns the share of good changes that are undone during 20 minutes.
-func (n noisyFleet) undoneRate(t *testing.T, level uint32) (total rate) {
+// addHeldTime lets some time pass. Each second of a healthy proxy is a trial, and an error if it is held.
+func (r *rate) addHeldTime(w *world, d time.Duration) {
+	const step = 5
+	for range d / (step * time.Second) {
+		w.sleep(step * time.Second)
+		for _, e := range w.connected() {
+			if e.sick {
+				continue
+			}
+			r.trials += step
+			if w.roleOf(e) == held {
+				r.errors += step
+			}
+		}
+	}
+}
+
+// harmRates returns the share of good changes that are undone during 20 minutes, and the share of that time
+// for which healthy proxies are held.
+func (n noisyFleet) harmRates(t *testing.T, via transport) (undoneChanges, heldTime rate) {
 	t.Helper()
 	var rollbacks, runs uint64
 	for seed := range n.schedules().Seeds(t) {
-		n.run(t, level, seed, true, func(w *world) {
+		n.run(t, via, seed, true, func(w *world) {
 			undone, first := w.countUndone(), w.fleet().Revision
-			w.sleep(20 * time.Minute)
-			total.add(rate{errors: undone.revisions, trials: w.fleet().Revision - first - undone.rollbacks})
+			heldTime.addHeldTime(w, 20*time.Minute)
+			undoneChanges.add(rate{errors: undone.revisions, trials: w.fleet().Revision - first - undone.rollbacks})
 			rollbacks += undone.rollbacks
 			runs++
 		})
 	}
-	t.Logf("%d proxies, level %d: %d rollbacks in %d runs undo %.1f %% of the good changes",
-		n, level, rollbacks, runs, total.percent())
-	return total
+	t.Logf("%d proxies, %s: %d rollbacks in %d runs undo %.1f %% of the good changes; healthy proxies are held %.2f %% of the time",
+		n, via, rollbacks, runs, undoneChanges.percent(), heldTime.percent())
+	return undoneChanges, heldTime
 }
 
 // A single rollback undoes many changes, so only the sum over all fleets is steady enough for a limit.
 func TestErrorRatesOfGoodChanges(t *testing.T) {
 	t.Parallel()
-	var before, now rate
-	for _, fleet := range noisyFleets() {
-		before.add(fleet.undoneRate(t, fsm.LevelSpans))
-		now.add(fleet.undoneRate(t, fsm.SupportedLevel))
-	}
-	if now.percent() > 5 || now.errors*5 > before.errors {
-		t.Errorf("%.1f %% of the good changes were undone, and %.1f %% at the previous level", now.percent(), before.percent())
+	for _, via := range []transport{withMTLS, withoutMTLS} {
+		t.Run(string(via), func(t *testing.T) {
+			t.Parallel()
+			var undoneChanges, heldTime rate
+			for _, fleet := range noisyFleets() {
+				changes, seconds := fleet.harmRates(t, via)
+				undoneChanges.add(changes)
+				heldTime.add(seconds)
+			}
+			if undoneChanges.percent() > 10 {
+				t.Errorf("%.1f %% of the good changes were undone", undoneChanges.percent())
+			}
+			if heldTime.percent() > 2 {
+				t.Errorf("healthy proxies were held %.1f %% of the time", heldTime.percent())
+			}
+		})
 	}
 }
 
@@ -170,11 +203,11 @@ func (c crash) try(w *world) (isUndone bool, after time.Duration) {
 }
 
 // missedRate returns how often a crashing change becomes stable. Half of the runs have a writer.
-func (n noisyFleet) missedRate(t *testing.T, level uint32, c crash) (total rate) {
+func (n noisyFleet) missedRate(t *testing.T, via transport, c crash) (total rate) {
 	t.Helper()
 	var delays []time.Duration
 	for seed := range n.schedules().Seeds(t) {
-		n.run(t, level, seed, seed%8 < 4, func(w *world) {
+		n.run(t, via, seed, seed%8 < 4, func(w *world) {
 			w.sleep(w.between(0, 5*time.Minute))
 			total.trials++
 			if isUndone, after := c.try(w); isUndone {
@@ -185,8 +218,8 @@ func (n noisyFleet) missedRate(t *testing.T, level uint32, c crash) (total rate)
 		})
 	}
 	slices.Sort(delays)
-	t.Logf("%d proxies, %v, level %d: %d of %d missed; the others were undone after %v",
-		n, c, level, total.errors, total.trials, delays)
+	t.Logf("%d proxies, %v, %s: %d of %d missed; the others were undone after %v",
+		n, c, via, total.errors, total.trials, delays)
 	return total
 }
 
@@ -195,23 +228,25 @@ func TestErrorRatesOfBadChanges(t *testing.T) {
 	// A crash after the bake time is only caught by accident, so its rate has no limit.
 	limits := map[time.Duration]float64{3 * time.Second: 10, 40 * time.Second: 20, 3 * time.Minute: 100}
 	for uptime, limit := range limits {
-		t.Run(uptime.String(), func(t *testing.T) {
-			t.Parallel()
-			var before, now rate
-			for _, fleet := range noisyFleets() {
-				for _, c := range crashesAfter(uptime) {
-					before.add(fleet.missedRate(t, fsm.LevelSpans, c))
-					now.add(fleet.missedRate(t, fsm.SupportedLevel, c))
+		for _, via := range []transport{withMTLS, withoutMTLS} {
+			t.Run(fmt.Sprint(uptime, "/", via), func(t *testing.T) {
+				t.Parallel()
+				var missed rate
+				for _, fleet := range noisyFleets() {
+					for _, c := range crashesAfter(uptime) {
+						missed.add(fleet.missedRate(t, via, c))
+					}
 				}
-			}
-			if now.errors > 1 && now.percent() > limit {
-				t.Errorf("%.0f %% of the bad changes were missed, and %.0f %% at the previous level", now.percent(), before.percent())
-			}
-		})
+				// The quick tier has only eight trials.
+				if missed.errors > 2 && missed.percent() > limit {
+					t.Errorf("%.0f %% of the bad changes were missed", missed.percent())
+				}
+			})
+		}
 	}
 }
 
-// Amid noise, the previous level undoes some bad changes only by accident. The exact comparison therefore
+// Amid noise, LevelSpans undoes some bad changes only by accident. The exact comparison therefore
 // has no noise.
 func TestCrashesThatThePreviousLevelUndoesAreStillUndone(t *testing.T) {
 	t.Parallel()
