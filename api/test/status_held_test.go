@@ -60,6 +60,13 @@ func TestStatusOfHeldProxies(t *testing.T) {
 			t.Errorf("%+v", got)
 		}
 	})
+	heldScenario(t, "most proxies are held", func(t *testing.T, r *rig) {
+		r.verdict(fsmpb.RolloutVerdict_ADVANCE)
+		r.giveRole(fsmpb.Experiment_Subject_HELD, 2, 2, "p")
+		r.node.answers(syncs("n1", is("p", fsmpb.ProxySync_SYNCED, 1), is("sick", fsmpb.ProxySync_SYNCED, 1)))
+		r.wantOutcome(2, wire.OutcomeDelivered, false)
+		r.wantOutcome(0, wire.OutcomeDelivered, true) // each proxy has the revision that it should
+	})
 	heldScenario(t, "no revision is named", func(t *testing.T, r *rig) {
 		for _, state := range []fsmpb.ProxySync_State{fsmpb.ProxySync_SYNCED, fsmpb.ProxySync_PENDING} {
 			r.heldProxyIs(state, 1)

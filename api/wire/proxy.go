@@ -62,6 +62,9 @@ type ProxyRestart struct {
 	Revision uint64 `json:"revision"`
 	// UptimeSeconds can be too high, because nodes report a disconnection late.
 	UptimeSeconds int64 `json:"uptime_seconds"`
+	// Crashed means that the process ended its mTLS connection without close_notify, as Envoy does if it
+	// crashes or is killed. False proves nothing.
+	Crashed bool `json:"crashed,omitempty"`
 }
 
 // RestartRole says how rollouts treat a proxy that has restarted repeatedly.
@@ -136,8 +139,8 @@ type FleetStatus struct {
 	Revision uint64 `json:"revision"`
 	// Proxies sum up: connected = synced + pending + rejected + held.
 	Proxies ProxyCounts `json:"proxies"`
-	// Converged: every connected proxy is synced or held. Nodes may be missing, but without a wait none
-	// has timed out.
+	// Converged: every connected proxy is synced or held. If the request names a revision, at most half
+	// are held. Nodes may be missing, but without a wait none has timed out.
 	Converged  bool        `json:"converged"`
 	Rejections []Rejection `json:"rejections"`
 	// Pending names the first 100 pending proxies.

@@ -80,7 +80,7 @@ func TestProxyDetailShowsRestarts(t *testing.T) {
 	p.spread()
 	p.run("", "proxies get p1").exits(cli.ExitDone).omits("RESTARTED").omits("Role:")
 
-	ended := &fsmpb.ProxyReport_Disconnected{Last: true, Offered: 2}
+	ended := &fsmpb.ProxyReport_Disconnected{Last: true, Offered: 2, Crashed: true}
 	started := &fsmpb.ProxyReport_Connected{Fleet: "edge", Protocol: "delta"}
 	reports := &fsmpb.ReportProxies{Node: "cp-0", NodeStart: 1, Batch: 2, Reports: []*fsmpb.ProxyReport{
 		{Tenant: "default", Id: "p1", Stream: 1, Report: &fsmpb.ProxyReport_Disconnected_{Disconnected: ended}},
@@ -89,5 +89,5 @@ func TestProxyDetailShowsRestarts(t *testing.T) {
 	}}
 	p.node.apply(t, &fsmpb.Command{Op: &fsmpb.Command_ReportProxies{ReportProxies: reports}})
 	p.giveRole(fsmpb.Experiment_Subject_HELD, 2, 2)
-	p.run("", "proxies get p1").exits(cli.ExitDone).prints("RESTARTED", "UPTIME", "Role:", "held on revision 1")
+	p.run("", "proxies get p1").exits(cli.ExitDone).prints("RESTARTED", "UPTIME", "crashed", "Role:", "held on revision 1")
 }

@@ -11,6 +11,15 @@ import (
 func TestWaitCountsHeldProxies(t *testing.T) {
 	t.Parallel()
 	s, l := startAPI(t, "")
+	experiment := &fsmpb.Experiment{}
+	hold := func(id string) {
+		experiment = &fsmpb.Experiment{
+			Version: experiment.Version + 1, Subjects: []*fsmpb.Experiment_Subject{{Proxy: id, Role: fsmpb.Experiment_Subject_HELD}},
+		}
+		l.apply(t, &fsmpb.Command{Op: &fsmpb.Command_StepRollouts{StepRollouts: &fsmpb.StepRollouts{Verdicts: []*fsmpb.RolloutVerdict{{
+			Tenant: "default", Fleet: "edge", Action: fsmpb.RolloutVerdict_EXPERIMENT, Experiment: experiment,
+		}}}}})
+	}
 	first := quickstart(t)
 	second := strings.Replace(first, "connect_timeout: 1s", "connect_timeout: 2s", 1)
 	ecpctl(t, s, "", "create", "fleet", "edge").exits(cli.ExitDone)
@@ -19,15 +28,19 @@ func TestWaitCountsHeldProxies(t *testing.T) {
 	ecpctl(t, s, first, "apply", "-f", "-", "--fleet", "edge").exits(cli.ExitDone)
 	l.verdict(t, fsmpb.RolloutVerdict_ADVANCE, "")
 	ecpctl(t, s, second, "apply", "-f", "-", "--fleet", "edge").exits(cli.ExitDone)
-	l.apply(t, &fsmpb.Command{Op: &fsmpb.Command_StepRollouts{StepRollouts: &fsmpb.StepRollouts{Verdicts: []*fsmpb.RolloutVerdict{{
-		Tenant: "default", Fleet: "edge", Action: fsmpb.RolloutVerdict_EXPERIMENT, Experiment: &fsmpb.Experiment{
-			Version: 1, Subjects: []*fsmpb.Experiment_Subject{{Proxy: "p1", Role: fsmpb.Experiment_Subject_HELD}},
-		},
-	}}}}})
+	hold("p1")
 	for range 2 {
 		l.verdict(t, fsmpb.RolloutVerdict_ADVANCE, "")
 	}
 	ecpctl(t, s, second, "apply", "-f", "-", "--fleet", "edge", "--wait=5s").exits(cli.ExitDone).
 		prints("revision 2: 3 of 4 connected proxies synced, 1 held on an earlier revision after repeated restarts\n").
 		omits("all synced")
+	ecpctl(t, s, "", "rollout", "status", "--fleet", "edge").exits(cli.ExitDone).prints("1 proxy held on an earlier revision")
+
+	hold("p2")
+	hold("p3")
+	ecpctl(t, s, second, "apply", "-f", "-", "--fleet", "edge", "--wait=100ms").exits(cli.ExitWait).prints("3 held")
+
+	ecpctl(t, s, "", "rollout", "promote", "--fleet", "edge").exits(cli.ExitDone)
+	ecpctl(t, s, "", "rollout", "status", "--fleet", "edge").exits(cli.ExitDone).omits("held")
 }

@@ -69,7 +69,7 @@ export function ProxyPage({ tenant, id }: { tenant: string; id: string }) {
 
 function RestartView({ restart: r }: { restart: ProxyRestart }) {
   const uptime = duration(Math.max(1, r.uptime_seconds) * 1000);
-  return <div><Ago at={r.at} />, after running for about {uptime}{r.revision > 0 && `, on revision ${r.revision}`}</div>;
+  return <div><Ago at={r.at} />, {r.crashed && "crashed "}after running for about {uptime}{r.revision > 0 && `, on revision ${r.revision}`}</div>;
 }
 
 function ResourceView({ type, resource: r }: { type: string; resource: ResourceConfig }) {

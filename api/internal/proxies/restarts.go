@@ -19,6 +19,7 @@ func restartsJSON(row *fsmpb.Proxy) (out []wire.ProxyRestart) {
 		uptime := max(0, time.Duration(r.GetUptime())).Round(time.Second)
 		out = append(out, wire.ProxyRestart{
 			At: rest.Time(r.GetAt()), Revision: r.GetRevision(), UptimeSeconds: int64(uptime.Seconds()),
+			Crashed: r.GetCrashed(),
 		})
 	}
 	return out
@@ -43,7 +44,7 @@ func describeRole(f *fsmpb.Fleet, s *fsmpb.Experiment_Subject) string {
 	case fsmpb.Experiment_Subject_RETRIED:
 		return "it is trying the recent changes again, which are rolled back if it keeps restarting"
 	case fsmpb.Experiment_Subject_RELEASED:
-		return "it is no longer held back, because an operator's write may be the fix"
+		return "it is no longer held back, because an operator has written a possible fix or promoted the rollout"
 	case fsmpb.Experiment_Subject_CLEARED:
 		return "it has stayed up with the recent changes, so they did not cause its restarts"
 	case fsmpb.Experiment_Subject_EXCUSED:

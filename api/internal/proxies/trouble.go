@@ -114,18 +114,25 @@ func troubleOf(
 	case fsm.ExpiresSoon(certificate, now):
 		return problem("unless a new certificate is already installed for the next connection, "+certify, "it has connected with a certificate that expires at %s", rest.FormatTime(certificate.NotAfter))
 	}
-	return restartTrouble(st, row, ecpctl("status"))
+	return restartTrouble(st, row, ecpctl)
 }
 
-// restartTrouble returns the problem of a proxy that keeps restarting, or nil. status is the command that
-// lists its tenant's problems.
-func restartTrouble(st *fsm.State, row *fsmpb.Proxy, status string) *wire.ProxyProblem {
-	if f, _ := st.Fleet(row.GetTenant(), row.GetFleet()); !rolloutstate.IsSetAside(f, row.GetId()) {
+// restartTrouble returns the problem of a proxy that keeps restarting, or nil. ecpctl completes a command for
+// its tenant.
+func restartTrouble(st *fsm.State, row *fsmpb.Proxy, ecpctl func(command string) string) *wire.ProxyProblem {
+	f, _ := st.Fleet(row.GetTenant(), row.GetFleet())
+	if !rolloutstate.IsSetAside(f, row.GetId()) {
 		return nil
 	}
+	detail := "it has restarted repeatedly"
+	isHeld := rolloutstate.SubjectOf(f.GetExperiment(), row.GetId()).GetRole() == fsmpb.Experiment_Subject_HELD
+	if isHeld && st.FeatureLevel() >= fsm.LevelBoundedHolds {
+		detail += fmt.Sprintf("; if that was planned, %q ends its hold, and skips any remaining steps",
+			ecpctl("rollout promote --full --fleet "+f.GetName()))
+	}
 	return &wire.ProxyProblem{
-		Detail: "it has restarted repeatedly",
-		Next:   "check Envoy's log and its machine, and see whether a change is suspected: " + status,
+		Detail: detail,
+		Next:   "check Envoy's log and its machine, and see whether a change is suspected: " + ecpctl("status"),
 	}
 }
 

@@ -167,14 +167,18 @@ func restartRows(t *cli.Table, restarts []wire.ProxyRestart) {
 		return
 	}
 	t.Line("")
-	t.Row("RESTARTED", "REVISION", "UPTIME")
+	t.Row("RESTARTED", "REVISION", "UPTIME", "CAUSE")
 	for _, r := range restarts {
 		revision := ""
 		if r.Revision > 0 {
 			revision = strconv.FormatUint(r.Revision, 10)
 		}
 		uptime := time.Duration(r.UptimeSeconds) * time.Second
-		t.Row(r.At, revision, uptime.String())
+		cause := ""
+		if r.Crashed {
+			cause = "crashed"
+		}
+		t.Row(r.At, revision, uptime.String(), cause)
 	}
 }
 
