@@ -217,7 +217,7 @@ func TestRestartsAfterRevisionHasSpread(t *testing.T) {
 		}
 		return s.held() != ""
 	})
-	s.wantCondition("HTTPRoute/crashing", rolloutFailed, "restarted twice")
+	s.wantCondition("HTTPRoute/crashing", rolloutFailed, "restarted 3 times")
 	s.wantResponse("crashing", "404")
 	s.addRoute("good")
 	s.wantHeld("HTTPRoute/$NS/crashing")

@@ -58,8 +58,14 @@ func (o *outage) supervise(id, bin string) *supervised {
 	if err != nil {
 		o.t.Fatal(err)
 	}
-	options := local.EnvoyOptions{Bin: bin, Bootstrap: text, Dir: o.t.TempDir()}
+	return o.superviseWith(id, local.EnvoyOptions{Bin: bin, Bootstrap: text, Dir: o.t.TempDir()})
+}
+
+// superviseWith is like supervise for any bootstrap.
+func (o *outage) superviseWith(id string, options local.EnvoyOptions) *supervised {
+	o.t.Helper()
 	s := &supervised{id: id}
+	var err error
 	if s.now, err = local.StartEnvoy(o.t.Context(), options); err != nil {
 		o.t.Fatal(err)
 	}

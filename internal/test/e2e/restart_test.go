@@ -110,11 +110,14 @@ type: STATIC
 	synced(1)
 	another.Kill()
 	again := launch(0, 2, 0)
-	synced(1) // once is no proof
+	synced(1)
 	again.Kill()
-	launch(1, 3, 0)
+	again = launch(1, 3, 0)
+	synced(1) // without mTLS, twice is no proof
+	again.Kill()
+	launch(0, 4, 0)
 	testkit.Eventually(t, "the fleet goes back", func() error {
-		if r := state(); r.State != "Degraded" || !strings.Contains(r.Reason, "has restarted twice") {
+		if r := state(); r.State != "Degraded" || !strings.Contains(r.Reason, "has restarted 3 times") {
 			return fmt.Errorf("%+v", r)
 		}
 		return nil

@@ -233,7 +233,7 @@ func TestFlappingProxyIsHeldAndExcused(t *testing.T) {
 		})
 	}
 
-	for range 2 {
+	for range 3 {
 		awaitRevision("", 2)
 		restart()
 	}

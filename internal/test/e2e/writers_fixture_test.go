@@ -41,9 +41,29 @@ type sharedFleet struct {
 // stable. An empty strategy stands for the default.
 func startSharedFleet(t *testing.T, proxies int, strategy string) *sharedFleet {
 	t.Helper()
+	c := newSharedCluster(t)
+	c.start()
+	f := newSharedFleet(t, c)
+	if proxies > 0 {
+		f.addProxies(proxies)
+	}
+	if strategy != "" {
+		f.setStrategy(strategy)
+	}
+	return f
+}
+
+// newSharedCluster returns the cluster for a sharedFleet, which is not started yet.
+func newSharedCluster(t *testing.T) *cluster {
+	t.Helper()
+	return newCluster(t, 3, "", "--xds-balance", "off", "--secrets-key-file", secretsKey(t))
+}
+
+// newSharedFleet creates the fleet and its site in a running cluster.
+func newSharedFleet(t *testing.T, c *cluster) *sharedFleet {
+	t.Helper()
 	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(backend.Close)
-	c := startCluster(t, 3, "", "--xds-balance", "off", "--secrets-key-file", secretsKey(t))
 	f := &sharedFleet{visitedSite: &visitedSite{cluster: c, port: freePorts(t, 1)[0], backend: backend.Listener.Addr().String()}}
 	var err error
 	if f.api, err = client.New(client.Options{Servers: c.urls, Strong: true, RetryFor: testkit.Patience}); err != nil {
@@ -52,12 +72,6 @@ func startSharedFleet(t *testing.T, proxies int, strategy string) *sharedFleet {
 	t.Cleanup(f.api.Close)
 	f.run("create", "fleet", "edge")
 	f.run("expose", sharedSite, f.backend, "--no-tls", "--bind", "127.0.0.1", "--http-port", strconv.Itoa(f.port))
-	if proxies > 0 {
-		f.addProxies(proxies)
-	}
-	if strategy != "" {
-		f.setStrategy(strategy)
-	}
 	return f
 }
 
