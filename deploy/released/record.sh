@@ -528,6 +528,10 @@ start
 archived() { api GET /api/v1/cluster | jq -e '.archive | .state == "ok" and .last_seq == .archived_seq' >"$work/archived"; }
 within 60 "the archive has everything" archived
 ecpctl backup "$work/state.snapshot" --verify
+if [ "$level" -ge 37 ]; then # The node stores its audit entries in the background.
+  audited() { api GET /api/v1/cluster/audit | jq -e 'any(.items[]; .what == "getSnapshot")' >"$work/audited"; }
+  within 60 "the backup is in the audit log" audited
+fi
 
 # ask PATH: all that the API tells below a path of its document, such as /tenants/{tenant}/fleets. Names come
 # from the list before them.
