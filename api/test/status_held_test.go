@@ -60,7 +60,7 @@ func TestStatusOfHeldProxies(t *testing.T) {
 			t.Errorf("%+v", got)
 		}
 	})
-	heldScenario(t, "most proxies are held", func(t *testing.T, r *rig) {
+	heldScenario(t, "most proxies are held", func(_ *testing.T, r *rig) {
 		r.verdict(fsmpb.RolloutVerdict_ADVANCE)
 		r.giveRole(fsmpb.Experiment_Subject_HELD, 2, 2, "p")
 		r.node.answers(syncs("n1", is("p", fsmpb.ProxySync_SYNCED, 1), is("sick", fsmpb.ProxySync_SYNCED, 1)))
