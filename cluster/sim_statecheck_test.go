@@ -39,6 +39,9 @@ func (s *simulation) compareStates() (agree bool) {
 
 // awaitAgreement checks that the comparison works again after all faults.
 func (s *simulation) awaitAgreement() {
+	if len(s.hosts) == 1 {
+		return // it has nothing to agree with
+	}
 	for began := time.Now(); !s.compareStates(); time.Sleep(100 * time.Millisecond) {
 		if time.Since(began) > simPatience {
 			s.checks.broken("the nodes find no common checkpoint")
