@@ -160,5 +160,17 @@ func TestEndpointsGetALocality(t *testing.T) {
 	p.run("", "endpoints get web").prints(" /eu-1b")
 	for _, flag := range []string{"--zone a", "--region eu"} {
 		p.writesNothing("", "endpoints put -f - "+flag).complains("set each locality in the file")
+		p.writesNothing("", "endpoints put web --empty "+flag).complains("apply only to addresses")
 	}
+}
+
+// gRPC divides its calls by the weights of the localities, and a source gives each the sum of its endpoints.
+func TestALocalityWeighsAsMuchAsItsAddresses(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(t)
+	const put = "endpoints put web 10.0.0.5:80 10.0.0.6:80 10.0.0.7:80"
+	p.run("", put+" --zone eu-1a").exits(cli.ExitDone)
+	p.run("", "endpoints get web -o yaml").prints("load_balancing_weight: 3")
+	p.run("", put).exits(cli.ExitDone)
+	p.run("", "endpoints get web -o yaml").prints("load_balancing_weight: 1")
 }

@@ -170,6 +170,9 @@ func endpointsPlan(env *cli.Env, files, args []string, empty bool, at wire.Local
 	if empty && !onlyService {
 		return nil, cli.Misuse("--empty needs a service, and accepts no addresses or files")
 	}
+	if empty && at != (wire.Locality{}) {
+		return nil, cli.Misuse("--region and --zone apply only to addresses, and --empty has none")
+	}
 	if len(files) > 0 {
 		if len(args) > 0 {
 			return nil, cli.Misuse("specify either files or a service and its addresses, not both")
@@ -237,9 +240,15 @@ func newAssignment(service string, hostPorts []string, locality wire.Locality) (
 			"address": object{"socket_address": object{"address": host, "port_value": number}},
 		}})
 	}
+	// Beside the endpoints of a source, the weight of a named locality is served as written. The control
+	// plane replaces that of an unnamed one.
+	weight := 1
+	if locality != (wire.Locality{}) {
+		weight = len(hosts)
+	}
 	return json.Marshal(object{
 		"@type": envoyfile.TypeEndpoints, "cluster_name": service,
-		"endpoints": []object{{"locality": locality, "load_balancing_weight": 1, "lb_endpoints": hosts}},
+		"endpoints": []object{{"locality": locality, "load_balancing_weight": weight, "lb_endpoints": hosts}},
 	})
 }
 
