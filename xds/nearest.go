@@ -47,7 +47,11 @@ func (h *hub) rankedItem(g *group, n *liveName, name string) *content.Item {
 	proxy := g.key.proxy
 	proxy.Place = preference.Relevant(proxy.Place)
 	if n.ranked[proxy] == nil {
-		n.ranked[proxy] = n.item.RankedFor(name, proxy)
+		rank := n.item.Ranked
+		if proxy.GRPC {
+			rank = n.item.RankedForGRPC
+		}
+		n.ranked[proxy] = rank(name, proxy.Region, proxy.Zone)
 	}
 	return n.ranked[proxy]
 }
