@@ -225,6 +225,10 @@ func TestFenceSpreadsToNodesThatCannotReachTheRecoveredCluster(t *testing.T) {
 		one.up()
 		d.lost[0].up()
 		awaitFence(t, recovery, d.lost[0])
+		time.Sleep(time.Second)
+		if _, starting := d.lost[0].node.Starting(); starting {
+			t.Error("the API of a fenced node waits for a quorum")
+		}
 		one.kill()
 		d.lost[1].cfg.StaleAfter = time.Second
 		d.lost[1].up()

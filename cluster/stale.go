@@ -39,10 +39,16 @@ func (n *Node) untilOwnLog() time.Duration {
 }
 
 // endStart ends Starting on a node that does not catch up, so that operators can read and back up its
-// state. Unlike becomeStale, it also runs on a fenced node, and if StaleAfter is 0.
+// state. Unlike becomeStale, it also runs if StaleAfter is 0. A fenced node does not wait, because no
+// quorum will come, and its report tells operators what to do.
 func (n *Node) endStart(ctx context.Context) error {
-	if !wait.Sleep(ctx, n.untilOwnLog()) {
-		return nil
+	for changed := n.fence.changes(); !n.fenced() && n.untilOwnLog() > 0; changed = n.fence.changes() {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		case <-time.After(n.untilOwnLog()):
+		}
 	}
 	if rt := n.rt.Load(); rt != nil && !n.ready.Load() {
 		n.applyOwnLog(rt)
