@@ -95,7 +95,8 @@ var limitSections = []struct {
 		"internal/revision/explain.maxDecodedBytes", "internal/revision/impact.maxComparedBytes",
 	}},
 	{"Nodes", []string{
-		"cluster.maxVoters", "cluster.maxServers", "cmd/envoy-control-plane/internal/metrics.maxFleetSeries",
+		"cluster/internal/placement.maxVoters", "cluster.maxServers",
+		"cmd/envoy-control-plane/internal/metrics.maxFleetSeries",
 		"cmd/envoy-control-plane/internal/metrics.maxRenewedSeries",
 		"api/internal/sitehealth.maxFailingSites", "internal/diagnosis.maxNamed", "cluster.maxMessageBytes",
 		"api/internal/translation.maxCacheBytes", "api/internal/sitelist.maxCacheBytes",
