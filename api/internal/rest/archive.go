@@ -37,8 +37,12 @@ func (n *Node) ArchiveErrorFor(ctx context.Context, requestID string, err error)
 // that a call may read from the archive.
 //
 // Other nodes keep filling the archive, and the caller may have been revoked meanwhile. So unless the
-// leader confirms this node's state, the period ends with that state.
+// leader confirms this node's state, the period ends with that state. Without authentication, there is
+// nothing to protect.
 func (n *Node) ArchiveEnd(c *Call) (end time.Time, isCutOff bool) {
+	if c.caller == nil {
+		return time.Time{}, false
+	}
 	if !n.IsStale() {
 		ctx, cancel := context.WithTimeout(c.Ctx, MaxAccessWait)
 		defer cancel()
