@@ -59,7 +59,9 @@ func (m *shopMachine) awaitServing() {
 	m.awaitPhase("baking")
 	candidate := m.awaitCandidate()
 	testkit.Until(m.t, "the candidate serves", func() bool {
-		return candidate.stat(m.t, "^listener.*10443.downstream_cx_total") > 0
+		// A listener has no statistics of connections until the workers have started.
+		hasWorkers := candidate.stat(m.t, "^listener_manager.workers_started") > 0
+		return hasWorkers && candidate.stat(m.t, "^listener.*10443.downstream_cx_total") > 0
 	})
 }
 
