@@ -217,7 +217,11 @@ func TestKubernetesSelectorsFindTheirPods(t *testing.T) {
 		for _, c := range set.Spec.Template.Spec.TopologySpreadConstraints {
 			spread = append(spread, c.TopologyKey)
 		}
-		if !slices.Equal(spread, []string{"topology.kubernetes.io/zone", "kubernetes.io/hostname"}) {
+		want := []string{"topology.kubernetes.io/zone", "kubernetes.io/hostname"}
+		if strings.HasSuffix(t.Name(), "/everything") { // it sets regionLabel
+			want = slices.Insert(want, 0, "example.com/region")
+		}
+		if !slices.Equal(spread, want) {
 			t.Errorf("nodes are spread over %v", spread)
 		}
 	})
