@@ -12,7 +12,7 @@ import (
 func TestConsoleHasEverySiteField(t *testing.T) {
 	t.Parallel()
 	source := func(name string) string {
-		text, err := os.ReadFile("../console/src/" + name)
+		text, err := os.ReadFile("../console/src/sites/" + name)
 		if err != nil {
 			t.Fatal(err)
 		}

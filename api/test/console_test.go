@@ -25,7 +25,7 @@ func TestConsole(t *testing.T) {
 // The console has its own list of the notices that it shows after a write.
 func TestConsoleKnowsEveryFinding(t *testing.T) {
 	t.Parallel()
-	source, err := os.ReadFile("../console/src/findings.tsx")
+	source, err := os.ReadFile("../console/src/components/findings.tsx")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,177 @@
+// Shows what an approval, a promotion, an abort or an undo would do, and does it only for the rollout that was shown.
+import type { ComponentChildren } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { get, query, send } from "../client/api";
+import { Changes, Draining, Remarks } from "../components/diff";
+import { showFindings } from "../components/findings";
+import { Impact } from "./impact";
+import { useData } from "../client/live";
+import { Button, count, Panel, Trouble } from "../components/parts";
+import type { Changed, Diff, Rollout, RolloutList } from "../wire";
+
+export type Action = "promote" | "promote all" | "abort" | "undo";
+
+const proxies = (n: number) => count(n, "proxy", "proxies");
+const stepOf = (r: Rollout) => r.steps[r.step - 1]!;
+
+export function revisions(first: number, last: number): string {
+  return first < last ? `revisions ${first} to ${last}` : `revision ${last}`;
+}
+
+export function awaitsApproval(r: Rollout): boolean {
+  return r.state === "Paused" && stepOf(r).gates.some((g) => g.name === "approval" && g.result === "Inconclusive");
+}
+
+/** Says why an action no longer has the effect that was shown, or returns "". A rollback does not depend on the step. */
+function outdated(action: Action, shown: Rollout, now: Rollout): string {
+  if (now.to !== shown.to) return `Revision ${now.to} has replaced revision ${shown.to}.`;
+  if (now.state !== shown.state && now.ended) return `The rollout has ended and is ${now.state}.`;
+  if (action === "abort" || action === "undo") return "";
+  if (now.spread) return "The revision has reached all proxies.";
+  if (now.step !== shown.step) return `The rollout has moved to step ${now.step}.`;
+  if (now.state !== shown.state || now.cause !== shown.cause) return `The rollout is now ${now.state}${now.reason ? ": " + now.reason : ""}.`;
+  return "";
+}
+
+/** Aborts or promotes a rollout. It is read again first, because the request cannot make its state a condition. */
+async function control(base: string, action: Action, shown: Rollout) {
+  const why = outdated(action, shown, await get<Rollout>(base + "/rollout?consistency=strong"));
+  if (why) throw new Error(`Nothing was changed. ${why}`);
+  if (action === "abort") return send<Changed>("POST", query(base + "/rollout/abort", { expect_revision: shown.to }));
+  return send<Changed>("POST", query(base + "/rollout/promote", { expect_revision: shown.to, expect_step: shown.step }), { full: action === "promote all" });
+}
+
+function undo(base: string, r: Rollout, dry_run = false) {
+  return send<Changed>("POST", query(base + "/rollback", { force: true, dry_run, content: dry_run }),
+    { to: r.site_check?.last_good ?? r.from, expect_revision: r.to, strategy: "now", message: `undo revision ${r.to}` });
+}
+
+async function previewUndo(base: string, r: Rollout): Promise<Changed> {
+  const now = await get<{ rollback_of?: number; by: string }>(`${base}/revisions/${r.to}`);
+  const { items } = await get<RolloutList>(base + "/rollouts");
+  const reverted = items.find((old) => old.reverted_by === r.to);
+  const failure = reverted?.cause === "rejected" ? "was part of a rejected rollout" : "broke a site";
+  if (reverted) throw new Error(`There is nothing to undo: revision ${reverted.to} ${failure}, and the control plane has already reverted it.`);
+  const retried = items.some((old) => old.to === now.rollback_of && old.state === "Degraded");
+  if (now.rollback_of && !retried) { // the revision before is what was taken back
+    throw new Error(`There is nothing to undo: ${now.by} has already rolled the fleet back to revision ${now.rollback_of}. To roll back to another revision, use the History tab.`);
+  }
+  return undo(base, r, true);
+}
+
+/** A dialog about the rollout as it was when the dialog opened. now is its latest state. */
+export function Confirmation({ base, action, now, close, done }: {
+  base: string; action: Action; now: Rollout; close: () => void; done: () => void;
+}) {
+  const [shown] = useState(now);
+  const [sending, setSending] = useState(false); // the action itself moves the rollout
+  const why = sending ? "" : outdated(action, shown, now);
+  const work = async () => {
+    setSending(true);
+    try { showFindings(await (action === "undo" ? undo(base, shown) : control(base, action, shown))); } finally { setSending(false); }
+    done();
+  };
+  const [title, text] = {
+    "promote": [`Promote revision ${shown.to} to the next step?`, "Promote"],
+    "promote all": [`Promote revision ${shown.to} to all proxies?`, "Promote"],
+    "abort": [`Abort the rollout of revision ${shown.to}?`, "Abort and roll back"],
+    "undo": [`Undo revision ${shown.to}?`, `Roll back to revision ${shown.site_check?.last_good ?? shown.from}`],
+  }[action];
+  const confirm = (ready: boolean) => <div class="actions"><Button kind="main" work={work} disabled={!ready || !!why}>{text}</Button></div>;
+  return (
+    <Panel title={title} dismiss="Cancel" close={close}>
+      <Trouble error={why && `${why} This preview is out of date: cancel, and review the rollout again.`} />
+      {action === "abort" || action === "undo"
+        ? <Rollback base={base} action={action} r={shown} reached={why || now.spread ? undefined : stepOf(now).proxies} confirm={confirm} />
+        : <Promotion base={base} r={shown} full={action === "promote all"} confirm={confirm} />}
+    </Panel>
+  );
+}
+
+/** Renders the button that performs an action. ready means that its effect is on the page. */
+type Confirm = (ready: boolean) => ComponentChildren;
+
+function Rollback({ base, action, r, reached, confirm }: { base: string; action: Action; r: Rollout; reached?: number; confirm: Confirm }) {
+  const [{ effect, error }, setPreview] = useState<{ effect?: Changed; error?: unknown }>({});
+  useEffect(() => {
+    const preview = action === "undo" ? previewUndo(base, r) : send<Changed>("POST", base + "/rollout/abort?dry_run=true&content=true");
+    preview.then((effect) => setPreview({ effect }), (error) => setPreview({ error }));
+  }, []);
+  const restored = effect?.restored ?? r.site_check?.last_good ?? r.from;
+  return (
+    <>
+      <Trouble error={error} />
+      <div role="status">
+        {effect && <>
+          <p>This restores <b>revision {restored}</b> and reverts <b>{revisions(restored + 1, r.to)}</b>. Endpoints and secrets are not rolled back.</p>
+          {effect.affected && effect.changed.length > 0 ? (
+            <p>
+              The rollback reaches {count(effect.affected.connected, "connected proxy", "connected proxies")} immediately.
+              {reached !== undefined && ` Revision ${r.to} has reached ${proxies(reached)} so far.`}
+              <Draining listeners={effect.affected.draining} />
+            </p>
+          ) : <p>The Envoy resources stay the same.</p>}
+        </>}
+      </div>
+      {effect?.warnings?.map((w) => <p class="trouble">{w.path && <code>{w.path}</code>} {w.detail}</p>)}
+      <Remarks notices={effect?.notices} />
+      {confirm(!!effect)}
+      {effect && <Impact of={effect} />}
+      {effect && <Changes changed={effect.changed} documents={effect.documents} />}
+    </>
+  );
+}
+
+function Promotion({ base, r, full = false, confirm }: { base: string; r: Rollout; full?: boolean; confirm: Confirm }) {
+  const diff = useData<Diff>(`${base}/revisions/${r.to}/diff?content=true&from=${r.from}`, { once: true });
+  const earlier = useData<RolloutList>(`${base}/rollouts`, { once: true });
+  const all = r.steps.at(-1)!.proxies, next = r.steps[r.step];
+  // After its first step, a rollout catches up with those that it has superseded.
+  const overtaken = earlier.data?.items.filter((old) => old.superseded_by && old.from === r.from).map((old) => stepOf(old).proxies);
+  const target = full ? all : Math.max(next?.proxies ?? 0, ...overtaken ?? []);
+  return (
+    <>
+      <div class="row">
+        <div role="status">
+          {overtaken && (!next ? <p>All proxies already have revision {r.to}. Approval completes the rollout.</p> : (
+            <p>
+              Revision {r.to} is on {proxies(stepOf(r).proxies)}, and goes
+              to <b>{target < all ? `${target} of ${proxies(all)}` : `all ${proxies(all)}`}</b> next.
+              {!awaitsApproval(r) && " This skips the checks of the current step."}
+              {full && r.step + 1 < r.steps.length && ` It skips ${count(r.steps.length - r.step - 1, "later step")}, including any checks and approvals.`}
+            </p>
+          ))}
+        </div>
+        {confirm(!!diff.data && !!overtaken)}
+      </div>
+      {r.state === "Paused" && !awaitsApproval(r) && <p class="trouble">The rollout {r.cause ? "has failed" : "is paused"}: {r.reason}</p>}
+      <Trouble error={diff.error ?? earlier.error} />
+      {diff.data && <><small>Changes from revision {r.from} to {r.to}</small><Changes changed={diff.data.changed} documents={diff.data.documents} /></>}
+    </>
+  );
+}
+
+/** The diff of a rollout that waits for approval. A superseding revision cannot take its place unnoticed. */
+export function Approval({ base, r, operator, done }: { base: string; r: Rollout; operator: boolean; done: () => void }) {
+  const first = useRef(0);
+  const [reviewed, setReviewed] = useState(0);
+  const [error, setError] = useState<unknown>(); // it must outlast the button
+  if (!awaitsApproval(r)) return <Trouble error={error} />;
+  first.current ||= r.to;
+  const known = reviewed || first.current;
+  const approve = () => control(base, "promote", r).then(() => setError(undefined), setError).then(done);
+  const confirm = (ready: boolean) => operator && <Button kind="main" work={approve} disabled={!ready || known !== r.to}>Approve</Button>;
+  return (
+    <section class="card approval" aria-label="Approval">
+      <h3>Step {r.step} is waiting for approval</h3>
+      <Trouble error={error} />
+      {operator && known !== r.to && (
+        <div class="row trouble">
+          <p role="alert">Revision {r.to} has replaced revision {known}, so the changes below are different.</p>
+          <button type="button" onClick={() => { setReviewed(r.to); setError(undefined); done(); }}>Review revision {r.to}</button>
+        </div>
+      )}
+      <Promotion key={`${r.to} ${r.step}`} base={base} r={r} confirm={confirm} />
+    </section>
+  );
+}

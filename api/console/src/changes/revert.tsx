@@ -1,0 +1,168 @@
+// Reverts the last change before a site's failure, as its command would, after a preview.
+import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+import { get, mayChange, path, Problem, query, send } from "../client/api";
+import { passable, Reach } from "./change";
+import { revisions } from "./confirm";
+import { allChanges, Changes, Remarks } from "../components/diff";
+import { useProbedWrite } from "../components/findings";
+import { useDryRun } from "../components/form";
+import { useData } from "../client/live";
+import { Button, Command, count, few, Panel, TimeLeft, Trouble } from "../components/parts";
+import { link } from "../client/route";
+import type { Changed, Endpoints, EndpointsWritten, FieldError, PastEndpoints, PastSecretList, Secret, SecretWritten, SiteHistoryEntry } from "../wire";
+
+interface Target { tenant: string; fleet: string; change: SiteHistoryEntry }
+
+/** The effect of a write, and the write itself, which fails if the previewed state has changed. */
+interface Plan {
+  effect: ComponentChildren;
+  /** Absent if there is nothing to change. */
+  write?: (probe: string) => Promise<{ outcome: string; notices?: FieldError[] }>;
+}
+
+/** Returns the revision or version that the change's rollback command restores. Only the command names it. */
+function restored(change: SiteHistoryEntry): number {
+  return Number(/ --to (\d+) --tenant \S+$/.exec(change.revert ?? "")?.[1]);
+}
+
+function action(change: SiteHistoryEntry): string {
+  if (change.revert_only) return `Revert revision ${change.name}`;
+  if (change.kind === "revision") return `Roll back to revision ${restored(change)}`;
+  return `Roll back to version ${restored(change)}`;
+}
+
+function useMayRevert({ tenant, fleet, change }: Target): boolean {
+  const { data: secret } = useData<Secret>(change.kind === "secret" ? path("tenants", tenant, "secrets", change.name) : "", { kinds: /^secret_/ });
+  if (change.kind === "revision") return mayChange(tenant, fleet);
+  return mayChange(tenant) || !!secret?.fleets?.every((name) => mayChange(tenant, name));
+}
+
+/** The button for those who may write, and the command for everybody. */
+export function RevertOffer({ open, ...target }: Target & { open: () => void }) {
+  const { change } = target;
+  const allowed = useMayRevert(target);
+  const later = change.revert_only ? 0 : change.later_revisions ?? 0;
+  if (!change.revert) return null;
+  return (
+    <>
+      {later > 0 && <p>It can be reverted only together with {count(later, "later revision")}.</p>}
+      <div class="row">
+        {allowed ? <button type="button" class="main" aria-haspopup="dialog" onClick={open}>{action(change)}…</button> : <p>An operator can revert it:</p>}
+        <Command text={change.revert_only ?? change.revert} />
+      </div>
+    </>
+  );
+}
+
+async function planRevision({ tenant, fleet, change }: Target, force: boolean): Promise<Plan> {
+  const revision = Number(change.name);
+  const alone = !!change.revert_only;
+  const url = path("tenants", tenant, "fleets", fleet, alone ? "revert" : "rollback");
+  const body = alone ? { revision } : { to: restored(change) };
+  const preview = await send<Changed>("POST", query(url, { dry_run: true, content: true, force }), body);
+  if (!allChanges(preview).length) return { effect: <p>There is nothing to revert: the fleet no longer has this change.</p> };
+  return {
+    effect: (
+      <>
+        {alone ? <p>This undoes only <b>revision {revision}</b>, and keeps all other changes.</p>
+          : <p>This restores <b>revision {restored(change)}</b> and reverts <b>{revisions(revision, preview.revision)}</b>, for all sites of the fleet.</p>}
+        <Reach changed={preview} />
+        <Remarks warnings={preview.warnings} notices={preview.notices} />
+        <Changes changed={preview.changed} documents={preview.documents} />
+      </>
+    ),
+    write: async (probe) => {
+      const done = await send<Changed>("POST", query(url, { force, probe: alone && probe }), { ...body, expect_revision: preview.revision });
+      const what = alone ? `reverts revision ${revision}` : `restores revision ${restored(change)}`;
+      return { outcome: `Revision ${done.revision} ${what}.`, notices: done.notices };
+    },
+  };
+}
+
+/** Plans the rollback of endpoints or a secret. difference compares the two versions. */
+async function planVersion(base: string, change: SiteHistoryEntry, version: string | undefined, difference: ComponentChildren): Promise<Plan> {
+  const to = restored(change);
+  const write = (dry_run: boolean) => send<EndpointsWritten | SecretWritten>("POST", query(base + "/rollback", { dry_run }), { to, expect_version: version });
+  const preview = await write(true);
+  return {
+    effect: (
+      <>
+        <p>This restores <b>version {to}</b> of {change.kind} <b>{change.name}</b>, immediately and in every fleet that uses it.</p>
+        <Remarks warnings={preview.warnings} notices={preview.notices} />
+        {difference}
+      </>
+    ),
+    write: () => write(false).then(({ notices }) => ({ notices, outcome: `Version ${to} of ${change.kind} ${change.name} is restored.` })),
+  };
+}
+
+async function planEndpoints({ tenant, change }: Target): Promise<Plan> {
+  const base = path("tenants", tenant, "endpoints", change.name);
+  const now = await get<Endpoints>(base).catch((e) => {
+    if (e instanceof Problem && e.status === 404) return undefined; // the change was their deletion
+    throw e;
+  });
+  const past = await get<PastEndpoints>(`${base}/history?n=${restored(change)}`);
+  if (JSON.stringify(now?.resource) === JSON.stringify(past.resource)) return { effect: <p>There is nothing to roll back: the service already has these endpoints.</p> };
+  const difference = <Changes changed={[{ op: now ? "updated" : "added", type: "endpoints", name: change.name, before: now?.resource, after: past.resource }]} />;
+  return planVersion(base, change, now?.version, difference);
+}
+
+async function planSecret({ tenant, change }: Target): Promise<Plan> {
+  const base = path("tenants", tenant, "secrets", change.name);
+  const now = await get<Secret>(base);
+  const past = (await get<PastSecretList>(base + "/history")).items.find((p) => p.n === restored(change));
+  const describe = (s: Pick<Secret, "certificates" | "fleets" | "by">) => (
+    <dd>
+      {s.certificates.slice(0, 1).map((c) => <div>{few(c.dns_names ?? [c.subject])}, <TimeLeft until={c.not_after} /></div>)}
+      <small>written by {s.by}, for {s.fleets?.join(", ") ?? "all fleets"}</small>
+    </dd>
+  );
+  const difference = past && <dl class="facts"><dt>Now</dt>{describe(now)}<dt>Version {past.n}</dt>{describe(past)}</dl>;
+  return planVersion(base, change, now.version, difference);
+}
+
+/** A dialog about the change as it was when the dialog opened. done gets a sentence about the result. */
+export function RevertDialog({ close, done, ...opened }: Target & { close: () => void; done: (outcome: string) => void }) {
+  const [change, setChange] = useState(opened.change);
+  const [force, setForce] = useState(false);
+  const [conflicts, setConflicts] = useState(0);
+  const target = { ...opened, change };
+  const command = change.revert_only ?? change.revert!;
+  const key = `${conflicts} ${force} ${command}`;
+  const planner = { revision: planRevision, endpoints: planEndpoints, secret: planSecret }[change.kind];
+  const { result: plan, error } = useDryRun(key, () => planner(target, force));
+  const code = error instanceof Problem ? error.code : "";
+  const { apply, question } = useProbedWrite(key, !!plan?.write, async (probe) => {
+    try {
+      const { outcome, notices } = await plan!.write!(probe);
+      done(outcome);
+      return notices;
+    } catch (e) {
+      if (!(e instanceof Problem) || e.code !== "revision_conflict") throw e;
+      setConflicts(conflicts + 1);
+      return undefined;
+    }
+  });
+  const previewRollback = () => {
+    setChange({ ...change, revert_only: undefined });
+    setConflicts(0);
+    setForce(false);
+  };
+  return (
+    <Panel title={action(change) + "?"} dismiss="Cancel" close={close}>
+      {conflicts > 0 && !error && <Trouble error="Nothing was changed, because someone else made a change after the preview. Review it again." />}
+      <Trouble error={error} />
+      {(force || passable.includes(code)) && <label><input type="checkbox" checked={force} onChange={() => setForce(!force)} /> Force this change</label>}
+      {code === "has_source" && <p><a href={`${link(target.tenant, "services", change.name)}?back=${restored(change)}`}>Combine this version with the discovered endpoints</a></p>}
+      <div class="actions">
+        <Button kind="main" work={apply} disabled={!plan?.write}>{action(change)}</Button>
+        {code === "revert_conflict" && <button type="button" onClick={previewRollback}>Preview a rollback to revision {restored(change)}</button>}
+      </div>
+      {question}
+      {plan ? plan.effect : !error && <p class="hint" role="status">Loading the preview…</p>}
+      <Command text={command} />
+    </Panel>
+  );
+}

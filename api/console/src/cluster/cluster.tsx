@@ -1,0 +1,64 @@
+// The control plane itself: its nodes, the archive, and the backups.
+import { path } from "../client/api";
+import { useData } from "../client/live";
+import { Ago, Badge, Command, count, Trouble, useTitle } from "../components/parts";
+import type { Cluster, Node } from "../wire";
+
+// The alert begins as early.
+const week = 7 * 86_400_000;
+
+export function ClusterPage() {
+  useTitle("Cluster");
+  const { data: c, error } = useData<Cluster>(path("cluster"), { busy: () => true });
+  const { data: archive } = useData<{ alarms: string[] }>(path("cluster", "archive"));
+  if (!c) return <main><h1>Cluster</h1><Trouble error={error} /></main>;
+  const withRegions = c.nodes.some((n) => n.region);
+  return (
+    <main>
+      <div class="row"><h1>Cluster</h1>{c.leader ? <span>Leader: {c.leader}</span> : <Badge state="down">no leader: writes are blocked, proxies keep serving</Badge>}</div>
+      {c.read_only && <p class="trouble">The cluster is read-only: {c.read_only.message || `set by ${c.read_only.by}`}</p>}
+      {archive?.alarms.map((a) => <p class="trouble">{a}</p>)}
+      <table>
+        <thead><tr><th>Node</th><th>State</th><th>Streams</th><th class="wide">Address</th>{withRegions && <th class="wide">Region</th>}<th class="wide">Zone</th><th class="wide">Lag</th><th class="wide">State agreed</th><th class="wide">Build</th><th class="wide">Certificate expiry</th></tr></thead>
+        <tbody>{c.nodes.map((n) => <NodeRow key={n.id} node={n} index={c.index} withRegion={withRegions} />)}</tbody>
+      </table>
+      {c.nodes.map((n) => n.problem && <p class="trouble">{n.id}: {n.problem}</p>)}
+      {c.nodes.map((n) => n.warning && <p class="hint">{n.id}: {n.warning}</p>)}
+      <dl class="facts">
+        {c.plan && <><dt>Next action</dt><dd>{c.plan}</dd></>}
+        <dt>Archive</dt>
+        <dd>
+          {c.archive.state === "off" ? "disabled: only recent history is kept, in memory" : <><Badge state={c.archive.state} /> {count(c.archive.last_seq - c.archive.archived_seq, "event")} pending</>}
+          {c.archive.reason && <small> {c.archive.reason}</small>}
+        </dd>
+        <dt>Backups</dt>
+        <dd>{c.backup ? <><Badge state={c.backup.state} /> to {c.backup.target}{c.backup.last && <>, last backup <Ago at={c.backup.last.at} /></>} <small>{c.backup.reason}</small></> : "not scheduled"}</dd>
+        <dt>Cluster</dt><dd>{c.id}, term {c.term}, log index {c.index}</dd>
+      </dl>
+      <Command text="ecpctl cluster" />
+    </main>
+  );
+}
+
+export function NodeState({ node: n }: { node: Node }) {
+  return <Badge state={n.healthy ? "healthy" : "unhealthy"}>{n.draining ? "draining" : n.stale ? "serving stale state" : n.healthy ? "healthy" : "unhealthy"}</Badge>;
+}
+
+function NodeRow({ node: n, index, withRegion }: { node: Node; index: number; withRegion: boolean }) {
+  return (
+    <tr>
+      <td>{n.id}{n.leader && <small> leader</small>}{n.prefer_leader && !n.leader && <small> preferred leader</small>}{n.role !== "voter" && <small> non-voter</small>}</td>
+      <td><NodeState node={n} />{n.reason && <small> {n.reason}</small>}
+        {n.certificate_expiry && Date.parse(n.certificate_expiry) < Date.now() + week && <div><Badge state="overdue">certificate expires {new Date(n.certificate_expiry).toLocaleString()}</Badge></div>}
+      </td>
+      <td>{n.streams}</td>
+      <td class="wide">{n.address}</td>
+      {withRegion && <td class="wide">{n.region || "–"}</td>}
+      <td class="wide">{n.zone || "–"}</td>
+      <td class="wide">{count(Math.max(0, index - n.applied), "entry", "entries")}</td>
+      <td class="wide">{n.state_agreed_at ? <Ago at={n.state_agreed_at} /> : "not compared"}</td>
+      <td class="wide">{n.build}</td>
+      <td class="wide">{n.certificate_expiry ? new Date(n.certificate_expiry).toLocaleDateString() : "–"}</td>
+    </tr>
+  );
+}

@@ -1,0 +1,163 @@
+// The form that adds, changes and deletes a site.
+import { useState } from "preact/hooks";
+import { mayChange, path, Problem } from "../client/api";
+import { siteControls } from "./controls";
+import { allChanges, Changes } from "../components/diff";
+import { draftOf, hasBackend, isPortOnly, patchOf, type Draft } from "./draft";
+import { showFindings, useProbedWrite } from "../components/findings";
+import { Field, useDraft, useSubmit } from "../components/form";
+import { needsTerms } from "../secrets/issuers";
+import { useData } from "../client/live";
+import { optionSections } from "./options";
+import { Badge, Button, Command, count, Panel, Trouble, useTitle, word } from "../components/parts";
+import { go, link } from "../client/route";
+import { Effect, sitePath, useSiteWrite } from "./sitewrite";
+import type { FleetList, IssuerList, SecretList, Site } from "../wire";
+
+export function NewSite({ tenant }: { tenant: string }) {
+  useTitle("Add site");
+  const { data, error } = useData<FleetList>(path("tenants", tenant, "fleets") + "?limit=100", { once: true });
+  const fleets = data?.items.map((f) => f.name).filter((name) => mayChange(tenant, name));
+  return (
+    <main>
+      <h1>Add site</h1>
+      <Trouble error={error} />
+      {fleets && <SiteForm tenant={tenant} fleets={fleets} initial={draftOf("", fleets.length > 1 ? "" : fleets[0] ?? "edge")} />}
+    </main>
+  );
+}
+
+export function EditSite({ tenant, fleet, host }: { tenant: string; fleet: string; host: string }) {
+  useTitle("Edit " + host);
+  const { data: site, error } = useData<Site>(sitePath(tenant, fleet, host), { once: true }), [deleting, setDeleting] = useState(false);
+  const editable = !!site?.spec && mayChange(tenant, fleet), main = site?.alias_of ?? host;
+  return (
+    <main>
+      <div class="row">
+        <h1>Edit <a href={link(tenant, "sites", fleet, main)}>{main}</a></h1>
+        {editable && <div class="actions"><button type="button" class="danger" onClick={() => setDeleting(true)}>Delete site</button></div>}
+      </div>
+      <Trouble error={error} />
+      {editable ? <SiteForm tenant={tenant} initial={draftOf(main, fleet, site.spec)} />
+        : site && <p>{site.spec ? "Editing this site needs the operator role." : "This site is defined by documents or Envoy resources. Edit those on its fleet's page."}</p>}
+      {deleting && <Panel title={`Delete ${main}?`} dismiss="Cancel" close={() => setDeleting(false)}><Deletion tenant={tenant} fleet={fleet} host={main} /></Panel>}
+    </main>
+  );
+}
+
+/** fleets are the choices for a new site. */
+function SiteForm({ tenant, initial, fleets }: { tenant: string; initial: Draft; fleets?: string[] }) {
+  const [stored] = useState(initial), form = useDraft(stored), { draft } = form, [message, setMessage] = useState("");
+  const host = draft.host.trim().toLowerCase(), fleet = draft.fleet.trim(), patch = patchOf(draft, stored, !!fleets);
+  const mode = isPortOnly(draft) ? "none" : draft["tls.mode"];
+  const { data: issuers } = useData<IssuerList>(mode === "auto" ? path("tenants", tenant, "issuers") : "", { once: true });
+  const asksTerms = !!issuers && needsTerms(issuers.items, [host, ...draft.alias.split(/[\s,]+/).filter(Boolean)]);
+  const { data: secrets } = useData<SecretList>(mode === "secret" ? path("tenants", tenant, "secrets") + "?limit=1000" : "", { kinds: /^secret_/ });
+  const lacksBackend = !hasBackend(draft) && (!!fleets || draft.backend !== stored.backend);
+  const lacksCertificate = mode === "secret" && !draft["tls.secret"].trim();
+  const ready = host && fleet && !lacksBackend && !lacksCertificate && JSON.stringify(patch) !== "{}";
+  const { result, error: refusal, override, apply } = useSiteWrite("PATCH", ready ? sitePath(tenant, fleet, host) : "", patch);
+  const [passwords, setPasswords] = useState<Record<string, string>>(), leave = () => go(link(tenant, "sites", fleet, host));
+  const probed = useProbedWrite(JSON.stringify([fleet, host, patch]), !!result, async (probe) => {
+    const done = await apply(message || undefined, probe);
+    if (done.passwords) setPasswords(done.passwords);
+    else leave();
+    return done.change?.notices;
+  });
+  const { busy, error, onSubmit } = useSubmit(probed.apply);
+  if (passwords) return <Passwords passwords={passwords} close={leave} />;
+
+  const errors = refusal instanceof Problem ? refusal.errors : [], controls = siteControls(form, errors), { input, select, check } = controls;
+  const fields = (
+    <div class="card form">
+      {fleets && (
+        <div class="fields">
+          {input("host", "Hostname", { placeholder: "shop.example.com" }, "Or :PORT, for any hostname over HTTP.")}
+          {input("fleet", "Fleet", { list: "fleets" }, fleet && !fleets.includes(fleet) && "A missing fleet is created.")}
+          <datalist id="fleets">{fleets.map((name) => <option key={name} value={name} />)}</datalist>
+        </div>
+      )}
+      {select("backend", "Forward to", [["targets", "Addresses"], ["service", "A service"], ["redirect", "Another URL (redirect)"]])}
+      {draft.backend === "service" ? input("service", "Service", { placeholder: "web" }, "A name from the Services page.")
+        : draft.backend === "redirect" ? input("redirect", "Redirect to", { placeholder: "https://example.com" }, "The request's path and query are kept.")
+        : input("targets", "Addresses", { placeholder: fleets ? "10.0.0.5:8080, 10.0.0.6:8080" : "as set in the documents" }, "HOST:PORT or https://HOST:PORT, separated by commas.")}
+      {!isPortOnly(draft) && select("tls.mode", "HTTPS", [
+        ...stored["tls.mode"] ? [] : [["", "As set in the documents"]], ["auto", "Automatic certificate"], ["secret", "Uploaded certificate"], ["none", "Off: HTTP only"],
+      ])}
+      {mode === "secret" && input("tls.secret", "Certificate", { list: "secrets" }, "The name of a secret. Upload one on the Certificates page.")}
+      <datalist id="secrets">{secrets?.items.filter((s) => s.kind === "tls_certificate").map((s) => <option key={s.name} value={s.name} />)}</datalist>
+      {!!issuers?.items.length && select("tls.issuer", "Issuer", [["", "Default"], ...issuers.items.map((i) => [i.name])])}
+      {asksTerms && check("accept_terms", "Accept the CA's terms of service",
+        <>The certificate comes from a public CA, by default <a href="https://letsencrypt.org/repository/" target="_blank" rel="noreferrer">Let's Encrypt</a>.</>)}
+      {asksTerms && draft.accept_terms && input("email", "Contact email (optional)", { type: "email" })}
+      {optionSections(controls, draft, stored)}
+    </div>
+  );
+
+  // The fields have now taken their own errors; the preview shows the rest.
+  const marked = controls.placed.size, allMarked = marked > 0 && marked === errors.length;
+  const correction = `Correct the marked ${marked > 1 ? "fields" : "field"}${override ? ", or override" : ""}.`;
+  const changes = !!result && (allChanges(result.change ?? {}).length > 0 || !!result.actions?.length);
+  const replaces = !!fleets && !!result?.previous;
+  // The preview can be out of view, so the bar with Apply points to it.
+  const status = () => {
+    if (refusal) return allMarked ? correction : "Refused: see the preview.";
+    if (!result) return ready ? "Checking…" : "";
+    if (!changes) return "Nothing to change.";
+    const remarks = [result.notices, result.change?.notices, result.change?.warnings].flatMap((list) => list ?? []).length + Number(replaces);
+    return remarks ? `The preview has ${count(remarks, "warning or note", "warnings or notes")}.` : "";
+  };
+  return (
+    <form class="site-form" onSubmit={onSubmit}>
+      <div class="split">
+        {fields}
+        <section class="card preview" aria-label="Preview">
+          <h2>Preview</h2>
+          {!ready && <p class="hint">{fleets ? "Enter a hostname and a backend" : "Change a field"} to see the effect. Nothing is saved until you click Apply.</p>}
+          {allMarked ? <p>{correction}</p> : <Trouble error={refusal} />}
+          {override}
+          {replaces && <p><Badge state="absent">Warning</Badge> Fleet {fleet} already has this site, so this changes it.</p>}
+          {result && <Effect of={result} />}
+          <Field label="Message (optional)">{(control) => <input {...control} value={message} placeholder="reason" onInput={(e) => setMessage(e.currentTarget.value)} />}</Field>
+          {result?.change && <Changes changed={result.change.changed} documents={result.change.documents} />}
+        </section>
+      </div>
+      <div class="card apply">
+        <Trouble error={error} />
+        {probed.question}
+        <div class="actions"><button class="main" disabled={busy || !changes}>Apply</button><small>{status()}</small></div>
+      </div>
+    </form>
+  );
+}
+
+function Passwords({ passwords, close }: { passwords: Record<string, string>; close: () => void }) {
+  return (
+    <section class="card" aria-label="New passwords">
+      <h2>New passwords</h2>
+      <p role="status">The site is saved. Copy the passwords now: they cannot be shown again.</p>
+      <dl class="properties">{Object.entries(passwords).map(([user, password]) => <div key={user}><dt>{user}</dt><dd><code>{password}</code></dd></div>)}</dl>
+      <div class="actions"><button type="button" class="main" onClick={close}>Done</button></div>
+    </section>
+  );
+}
+
+function Deletion({ tenant, fleet, host }: { tenant: string; fleet: string; host: string }) {
+  const { result, error, override, apply } = useSiteWrite("DELETE", sitePath(tenant, fleet, host), {});
+  const remove = async () => {
+    const done = await apply();
+    showFindings(done.change ?? {});
+    go(link(tenant, "sites"));
+  };
+  return (
+    <>
+      <p>The proxies of fleet {fleet} stop serving this site.</p>
+      <Trouble error={error} />
+      {override}
+      {result && <Effect of={result} />}
+      <div class="actions"><Button kind="danger" disabled={!result} work={remove}>Delete</Button></div>
+      {result?.change && <Changes changed={result.change.changed} documents={result.change.documents} />}
+      <Command text={`ecpctl expose ${word(host)} --delete --fleet ${word(fleet)}`} />
+    </>
+  );
+}

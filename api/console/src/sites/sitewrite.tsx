@@ -1,0 +1,46 @@
+// A write to a site, with its preview.
+import { useState } from "preact/hooks";
+import { path, Problem, query, send } from "../client/api";
+import { passable, Reach } from "../changes/change";
+import { Remarks } from "../components/diff";
+import { isProbeRefusal } from "../components/findings";
+import { useDryRun } from "../components/form";
+import { Advice } from "../components/health";
+import type { SiteChanged, SitePatch } from "../wire";
+
+export function sitePath(tenant: string, fleet: string, host: string): string { return path("tenants", tenant, "fleets", fleet, "sites", host); }
+
+/** The labels of the checkbox that overrides a refusal. */
+const overrides: Record<string, string> = {
+  site_edited: "Overwrite the edit in the site's documents", host_in_use: "Take the hostname from the other route",
+  ...Object.fromEntries(passable.map((code) => [code, "Force this change"])),
+};
+
+/** Previews a write, and performs it for the revision that was previewed. A forced write applies only to the body that was refused. */
+export function useSiteWrite(method: string, url: string, body: SitePatch) {
+  const request = url && url + JSON.stringify(body), [forced, setForced] = useState({ request: "", code: "" });
+  const force = !!request && forced.request === request, [round, setRound] = useState(0);
+  const write = (dry_run: boolean, more?: SitePatch, probe?: string) => (
+    send<SiteChanged>(method, query(url, { dry_run, content: dry_run, force, probe, create: method === "PATCH" }), { ...body, ...more }));
+  const { result, error } = useDryRun(request && `${round} ${force} ${request}`, () => write(true));
+  const code = force ? forced.code : error instanceof Problem ? error.code : "";
+  const override = overrides[code] && (
+    <label><input type="checkbox" name="force" checked={force} onChange={() => setForced({ request: force ? "" : request, code })} /> {overrides[code]}</label>
+  );
+  const apply = (message?: string, probe?: string) => write(false, { message, expect_revision: result?.change?.revision }, probe).catch((e) => {
+    if (!isProbeRefusal(e)) setRound(round + 1); // somebody else may have changed the fleet
+    throw e;
+  });
+  return { result, error, override, apply };
+}
+
+export function Effect({ of: { change, actions, notices, fleet, fleet_created } }: { of: SiteChanged }) {
+  return (
+    <>
+      {fleet_created && <p>This creates the fleet <b>{fleet}</b>.</p>}
+      {change && <Reach changed={change} />}
+      {actions?.map((text) => <p class="detail"><Advice text={text} /></p>)}
+      <Remarks warnings={change?.warnings} notices={[...notices ?? [], ...change?.notices ?? []]} />
+    </>
+  );
+}
