@@ -303,11 +303,14 @@ coverage: $(GOTESTSUM) ## Part of test-all: run the tests of fsm, and check thei
 	  $(GO) tool cover -func="$$profile" | awk -v least=$(FSM_COVERAGE) '/^total:/ {have = $$3 + 0; \
 	    printf "fsm: %.1f %% of the statements covered, more than %d %% required\n", have, least; exit have <= least}'
 
+BIOME := cd api/console && node_modules/.bin/biome
+
 .PHONY: lint
 lint: $(GOLANGCI_LINT) $(BUF) $(CONSOLE_LIBRARIES) $(CONSOLE_TYPES) ## Check formatting, import rules, types and protobuf compatibility
 	$(GOLANGCI_LINT) run
 	$(BUF) breaking --against $(PROTOBUF_RECORD)
 	api/console/node_modules/.bin/tsc --project api/console
+	$(BIOME) ci --error-on-warnings
 	$(GO) mod tidy -diff
 	cd $(CONFORMANCE) && $(GOLANGCI_LINT) run && $(GO) mod tidy -diff
 
@@ -316,8 +319,9 @@ api-check: $(GOTESTSUM) ## Check that the Go API is compatible with earlier rele
 	@$(FULL_TEST) -run TestGoAPICompatibility ./deploy/released
 
 .PHONY: format
-format: $(GOLANGCI_LINT) ## Format the Go source
+format: $(GOLANGCI_LINT) $(CONSOLE_LIBRARIES) ## Format the Go source and the console
 	$(GOLANGCI_LINT) fmt
+	$(BIOME) check --write --linter-enabled=false
 	cd $(CONFORMANCE) && $(GOLANGCI_LINT) fmt
 
 # Unlike make generate, this records nothing, so a new field can still be renamed or removed.
