@@ -89,6 +89,14 @@ console: $(ESBUILD) $(CONSOLE_LIBRARIES) $(CONSOLE_TYPES) ## Bundle the web cons
 	  --target=es2022 --format=esm --jsx=automatic --jsx-import-source=preact --loader:.html=copy --loader:.svg=copy --log-level=warning
 	@$(GO) run ./deploy/packages/gen -console >>api/console/dist/main.js
 
+# The session code is a bundle of its own, which the tests load once for each simulated tab.
+.PHONY: test-console
+test-console: $(ESBUILD) $(CONSOLE_LIBRARIES) ## Part of test-all: the unit tests of the console
+	@rm -rf dist/console
+	@$(ESBUILD) api/console/test/*.test.ts api/console/src/session/session.ts --outdir=dist/console --bundle \
+	  --platform=node --format=cjs --log-level=warning
+	@env node --test --test-reporter=spec dist/console/test/*.test.js
+
 # The types of the REST API are not committed: they have 10,000 lines, and only tsc reads them.
 $(CONSOLE_TYPES): api/openapi/openapi.yaml Makefile $(OPENAPI_TS)/node_modules/.package-lock.json | $(NODE)
 	@$(OPENAPI_TS)/node_modules/.bin/openapi-typescript $< --output $@ \
@@ -215,7 +223,7 @@ test-all: ## Run all packages with the build tag full, and the race pass; instal
 	@$(MAKE) $(EACH) test-race api-check test-long
 
 test-long: ## Run test-all without test-race and api-check
-	@$(MAKE) $(EACH) coverage $(FULL_STEPS)
+	@$(MAKE) $(EACH) coverage test-console $(FULL_STEPS)
 
 # The parts that run no earlier release need not wait for those to be built.
 $(FULL_STEPS): build downloads compiled-tools
@@ -310,6 +318,7 @@ lint: $(GOLANGCI_LINT) $(BUF) $(CONSOLE_LIBRARIES) $(CONSOLE_TYPES) ## Check for
 	$(GOLANGCI_LINT) run
 	$(BUF) breaking --against $(PROTOBUF_RECORD)
 	api/console/node_modules/.bin/tsc --project api/console
+	api/console/node_modules/.bin/tsc --project api/console/test
 	$(BIOME) ci --error-on-warnings
 	$(GO) mod tidy -diff
 	cd $(CONFORMANCE) && $(GOLANGCI_LINT) run && $(GO) mod tidy -diff

@@ -1,6 +1,7 @@
 // What differs between two resources, line by line.
 import { useMemo, useState } from "preact/hooks";
 import { isGenerated } from "../fleets/document";
+import { compare, type Line } from "./compare";
 import { Badge, count, few } from "./parts";
 import type { Change, Diff, FieldError } from "../wire";
 import { toYAML } from "./yaml";
@@ -8,42 +9,7 @@ import { toYAML } from "./yaml";
 /** The changed Envoy resources and, separately, the changed documents. */
 type Differences = Pick<Diff, "changed" | "documents">;
 
-type Line = { sign: " " | "+" | "-"; text: string };
-
 const context = 3;
-const mostCells = 4_000_000;
-
-/** Returns the lines of both texts, those that they share once. */
-export function compare(before: string[], after: string[]): Line[] {
-  let start = 0, end = 0;
-  while (start < before.length && start < after.length && before[start] === after[start]) start++;
-  while (end < before.length - start && end < after.length - start && before.at(-1 - end) === after.at(-1 - end)) end++;
-  const a = before.slice(start, before.length - end), b = after.slice(start, after.length - end);
-  const same = (text: string): Line => ({ sign: " ", text });
-  return [...before.slice(0, start).map(same), ...middle(a, b), ...before.slice(before.length - end).map(same)];
-}
-
-// The longest common subsequence; of texts that differ in very many lines, none.
-function middle(a: string[], b: string[]): Line[] {
-  const width = b.length + 1, out: Line[] = [];
-  let i = 0, j = 0;
-  if (a.length * b.length <= mostCells) {
-    const longest = new Uint32Array((a.length + 1) * width);
-    for (let y = a.length - 1; y >= 0; y--) {
-      for (let x = b.length - 1; x >= 0; x--) {
-        longest[y * width + x] = a[y] === b[x] ? longest[(y + 1) * width + x + 1]! + 1 : Math.max(longest[(y + 1) * width + x]!, longest[y * width + x + 1]!);
-      }
-    }
-    while (i < a.length && j < b.length) {
-      if (a[i] === b[j]) { out.push({ sign: " ", text: a[i++]! }); j++; }
-      else if (longest[(i + 1) * width + j]! >= longest[i * width + j + 1]!) out.push({ sign: "-", text: a[i++]! });
-      else out.push({ sign: "+", text: b[j++]! });
-    }
-  }
-  while (i < a.length) out.push({ sign: "-", text: a[i++]! });
-  while (j < b.length) out.push({ sign: "+", text: b[j++]! });
-  return out;
-}
 
 /** Returns all changes, documents first. */
 export function allChanges({ documents, changed }: Partial<Differences>): Change[] { return [...documents ?? [], ...changed ?? []]; }

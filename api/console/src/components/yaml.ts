@@ -29,6 +29,10 @@ function indented(text: string[], first: string, others: string): string[] {
 // Plain text that no reader takes for a number, a boolean or null, nor for a part of YAML's syntax.
 const plain = /^(?!(?:y|n|yes|no|on|off|true|false|null)$)[a-z/_][\w./ -]*(?::[\w./-]+)*$/i;
 
+// JSON leaves these characters as they are, but YAML forbids them or takes them for line breaks.
+const unprintable = /[\u007f-\u009f\u2028\u2029\ufeff\ufffe\uffff]/g;
+
 export function scalar(text: string): string {
-  return plain.test(text) && !text.endsWith(" ") ? text : JSON.stringify(text);
+  if (plain.test(text) && !text.endsWith(" ")) return text;
+  return JSON.stringify(text).replace(unprintable, (c) => "\\u" + c.charCodeAt(0).toString(16).padStart(4, "0"));
 }
