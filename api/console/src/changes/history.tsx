@@ -5,6 +5,7 @@ import { showFindings } from "../components/findings";
 import { useData } from "../client/live";
 import { Ago, Button, Command, count, Pager, Trouble, usePages, withoutOverrides, word } from "../components/parts";
 import { go, link, parameters, setParameter } from "../client/route";
+import { Table } from "../components/table";
 import type { Changed, Diff, Fleet, RevisionList } from "../wire";
 
 export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
@@ -18,21 +19,21 @@ export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
       {to > 0 && <Comparison key={`${from}-${to}`} tenant={tenant} fleet={fleet} from={from} to={to} />}
       <Trouble error={error} />
       {data && (
-        <table>
-          <thead><tr><th>Revision</th><th>When</th><th class="wide">By</th><th>Message</th><th class="wide">Changes</th><th>Action</th></tr></thead>
+        <Table>
+          <thead><tr><th>Revision</th><th>When</th><th>By</th><th>Message</th><th>Changes</th><th>Action</th></tr></thead>
           <tbody>
             {data.items.map((r) => (
               <tr key={r.revision} class={r.revision === to ? "chosen" : ""}>
                 <td><a href={`${here}?from=${r.revision - 1}&to=${r.revision}`}>{r.revision}</a>{r.revision === fleet.stable && <small> stable</small>}</td>
                 <td><Ago at={r.at} /></td>
-                <td class="wide">{r.by}</td>
+                <td>{r.by}</td>
                 <td>{r.message ? withoutOverrides(r.message) : <small>–</small>}{r.rollback_of ? <small> (rollback to {r.rollback_of})</small> : null}{r.revert_of ? <small> (revert of {r.revert_of})</small> : null}</td>
-                <td class="wide">{summary(r)}</td>
+                <td>{summary(r)}</td>
                 <td>{r.revision !== fleet.revision && <a href={`${here}?from=${fleet.revision}&to=${r.revision}`}>roll back to {r.revision}</a>}</td>
               </tr>
             ))}
           </tbody>
-        </table>
+        </Table>
       )}
       <Pager pages={pages} next={data?.next} />
       <Command text={`ecpctl get revisions --fleet ${word(fleet.name)}`} />

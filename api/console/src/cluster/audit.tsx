@@ -29,15 +29,15 @@ export function AuditPage({ tenant }: { tenant: string }) {
       </div>
       <Trouble error={error} />
       {data?.items.length === 0 && <p>No matching entries.</p>}
-      <Rows all={data?.items ?? []} head={<><th>Time</th><th>User</th><th>Action</th><th class="medium">{scope ? "Tenant and fleet" : "Fleet"}</th><th class="wide">Address</th><th class="wide">Request ID</th></>}>
+      <Rows all={data?.items ?? []} head={<><th>Time</th><th>User</th><th>Action</th><th>{scope ? "Tenant and fleet" : "Fleet"}</th><th>Address</th><th>Request ID</th></>}>
         {(e) => (
           <tr>
             <td><time dateTime={e.at}>{new Date(e.at).toLocaleDateString()} <span class="whole">{new Date(e.at).toLocaleTimeString()}</span></time></td>
             <td class="detail" title={e.credential}>{e.by || "–"}</td>
             <td>{e.outcome === "refused" && <><Badge state="rejected">denied</Badge> </>}{e.what.replaceAll("_", " ")} <small class="detail">{details(e)}</small></td>
-            <td class="medium">{[scope && e.tenant, e.fleet].filter(Boolean).join("/") || "–"}</td>
-            <td class="wide">{e.address || "–"}</td>
-            <td class="wide"><code>{e.request_id}</code></td>
+            <td>{[scope && e.tenant, e.fleet].filter(Boolean).join("/") || "–"}</td>
+            <td>{e.address || "–"}</td>
+            <td><code>{e.request_id}</code></td>
           </tr>
         )}
       </Rows>

@@ -2,6 +2,7 @@
 import { path } from "../client/api";
 import { useData } from "../client/live";
 import { Ago, Badge, Command, count, Trouble, useTitle } from "../components/parts";
+import { Table } from "../components/table";
 import type { Cluster, Node } from "../wire";
 
 // The alert begins as early.
@@ -18,10 +19,10 @@ export function ClusterPage() {
       <div class="row"><h1>Cluster</h1>{c.leader ? <span>Leader: {c.leader}</span> : <Badge state="down">no leader: writes are blocked, proxies keep serving</Badge>}</div>
       {c.read_only && <p class="trouble">The cluster is read-only: {c.read_only.message || `set by ${c.read_only.by}`}</p>}
       {archive?.alarms.map((a) => <p class="trouble">{a}</p>)}
-      <table>
-        <thead><tr><th>Node</th><th>State</th><th>Streams</th><th class="wide">Address</th>{withRegions && <th class="wide">Region</th>}<th class="wide">Zone</th><th class="wide">Lag</th><th class="wide">State agreed</th><th class="wide">Build</th><th class="wide">Certificate expiry</th></tr></thead>
+      <Table>
+        <thead><tr><th>Node</th><th>State</th><th>Streams</th><th>Address</th>{withRegions && <th>Region</th>}<th>Zone</th><th>Lag</th><th>State agreed</th><th>Build</th><th>Certificate expiry</th></tr></thead>
         <tbody>{c.nodes.map((n) => <NodeRow key={n.id} node={n} index={c.index} withRegion={withRegions} />)}</tbody>
-      </table>
+      </Table>
       {c.nodes.map((n) => n.problem && <p class="trouble">{n.id}: {n.problem}</p>)}
       {c.nodes.map((n) => n.warning && <p class="hint">{n.id}: {n.warning}</p>)}
       <dl class="facts">
@@ -52,13 +53,13 @@ function NodeRow({ node: n, index, withRegion }: { node: Node; index: number; wi
         {n.certificate_expiry && Date.parse(n.certificate_expiry) < Date.now() + week && <div><Badge state="overdue">certificate expires {new Date(n.certificate_expiry).toLocaleString()}</Badge></div>}
       </td>
       <td>{n.streams}</td>
-      <td class="wide">{n.address}</td>
-      {withRegion && <td class="wide">{n.region || "–"}</td>}
-      <td class="wide">{n.zone || "–"}</td>
-      <td class="wide">{count(Math.max(0, index - n.applied), "entry", "entries")}</td>
-      <td class="wide">{n.state_agreed_at ? <Ago at={n.state_agreed_at} /> : "not compared"}</td>
-      <td class="wide">{n.build}</td>
-      <td class="wide">{n.certificate_expiry ? new Date(n.certificate_expiry).toLocaleDateString() : "–"}</td>
+      <td>{n.address}</td>
+      {withRegion && <td>{n.region || "–"}</td>}
+      <td>{n.zone || "–"}</td>
+      <td>{count(Math.max(0, index - n.applied), "entry", "entries")}</td>
+      <td>{n.state_agreed_at ? <Ago at={n.state_agreed_at} /> : "not compared"}</td>
+      <td>{n.build}</td>
+      <td>{n.certificate_expiry ? new Date(n.certificate_expiry).toLocaleDateString() : "–"}</td>
     </tr>
   );
 }

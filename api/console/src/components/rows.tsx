@@ -2,6 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { count } from "./parts";
+import { Table } from "./table";
 
 const first = 50;
 
@@ -15,10 +16,10 @@ export function Rows<T>({ head, all, more, class: look, children }: {
   if (!all.length) return null;
   return (
     <>
-      <table class={look}>
+      <Table class={look}>
         <thead><tr>{head}</tr></thead>
         <tbody>{all.slice(0, shown).map(children)}</tbody>
-      </table>
+      </Table>
       {all.length > shown && (
         <div class="actions">
           <button type="button" onClick={() => setShown(shown * 4)}>Show more</button>

@@ -146,12 +146,12 @@ const aboutHosts = "Without health checks or outlier detection, Envoy counts a d
 /** The tables of `ecpctl top`. */
 export function LiveTraffic({ tenant, fleet, traffic }: { tenant: string; fleet: string; traffic: FleetTraffic }) {
   const routes = (search = "") => query(link(tenant, "fleets", fleet, "routes"), { search });
-  const head = <><th>Traffic</th><th class="number">Req/s</th><th class="number">5xx</th><th class="number wide">p50 ms</th><th class="number wide">p99 ms</th></>;
+  const head = <><th>Traffic</th><th class="number">Req/s</th><th class="number">5xx</th><th class="number">p50 ms</th><th class="number">p99 ms</th></>;
   const cells = (t: TrafficStats) => (
     <>
       <td><HealthBadge health={t.health} />{severity(t.health) > 0 && <small class="reason">{t.reason}</small>}</td>
       <td class="number">{figure(t.requests_per_second)}</td><td class="number">{figure(t.error_percent)}%</td>
-      <td class="number wide">{figure(t.p50_ms)}</td><td class="number wide">{figure(t.p99_ms)}</td>
+      <td class="number">{figure(t.p50_ms)}</td><td class="number">{figure(t.p99_ms)}</td>
     </>
   );
   const ordered = <T extends TrafficStats & { name: string }>(rows: T[]) => (
@@ -160,21 +160,21 @@ export function LiveTraffic({ tenant, fleet, traffic }: { tenant: string; fleet:
     <section aria-label="Live traffic">
       <h2>Now <small>(all proxies, last {figure(traffic.window_seconds)} s)</small></h2>
       <Rows all={ordered(traffic.clusters)} more={!!traffic.more_clusters}
-        head={<><th>Cluster</th>{head}<th class="number wide">Connection failures/s</th><th class="number wide" title={aboutHosts}>Healthy hosts</th></>}>
+        head={<><th>Cluster</th>{head}<th class="number">Connection failures/s</th><th class="number" title={aboutHosts}>Healthy hosts</th></>}>
         {(c) => (
           <tr key={c.name}>
             <td><a href={routes(c.name)} title={c.name}>{backendName(c.name)}</a></td>{cells(c)}
-            <td class="number wide">{figure(c.connect_failures_per_second)}</td>
-            <td class="number wide">{c.hosts ? `${c.hosts.healthy} of ${c.hosts.total}` : "–"}</td>
+            <td class="number">{figure(c.connect_failures_per_second)}</td>
+            <td class="number">{c.hosts ? `${c.hosts.healthy} of ${c.hosts.total}` : "–"}</td>
           </tr>
         )}
       </Rows>
       <Rows all={ordered(traffic.listeners)} more={!!traffic.more_listeners}
-        head={<><th>Listener</th>{head}<th class="number wide">Connections/s</th><th class="number wide">No route/s</th></>}>
+        head={<><th>Listener</th>{head}<th class="number">Connections/s</th><th class="number">No route/s</th></>}>
         {(l) => (
           <tr key={l.name}>
             <td><a href={routes(l.listeners[0])}>{l.listeners.length ? few(l.listeners.map(listenerName)) : l.name}</a> <small>{l.listeners[0] !== l.name && l.name}</small></td>{cells(l)}
-            <td class="number wide">{figure(l.connections_per_second)}</td><td class="number wide">{figure(l.no_route_per_second)}</td>
+            <td class="number">{figure(l.connections_per_second)}</td><td class="number">{figure(l.no_route_per_second)}</td>
           </tr>
         )}
       </Rows>

@@ -80,13 +80,13 @@ function DocumentList({ tenant, fleet, editable }: Props & { editable: boolean }
       {revision > 0 && !data && !error && <p role="status">Loading documents…</p>}
       {(!revision || data) && !all.length && (chosen ? <p>Revision {chosen} has no documents.</p> : <GetStarted tenant={tenant} fleet={fleet.name} title="No documents yet" />)}
       {all.length > 0 && !found.length && <p>No matching documents.</p>}
-      <Rows all={found} more={!!data?.next} head={<><th>Kind</th><th class="wide">Namespace</th><th>Name</th><th class="wide">Hostnames</th><th>Conditions</th></>}>
+      <Rows all={found} more={!!data?.next} head={<><th>Kind</th><th>Namespace</th><th>Name</th><th>Hostnames</th><th>Conditions</th></>}>
         {(d) => (
           <tr key={d.id}>
             <td>{d.kind}</td>
-            <td class="wide">{d.namespace ?? "–"}</td>
+            <td>{d.namespace ?? "–"}</td>
             <td><a href={query(link(tenant, "fleets", fleet.name, "documents"), { id: d.id, revision: chosen })}>{d.name}</a></td>
-            <td class="wide detail">{few(d.hostnames)}</td>
+            <td class="detail">{few(d.hostnames)}</td>
             <td><Conditions document={d} /></td>
           </tr>
         )}

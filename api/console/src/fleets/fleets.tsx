@@ -7,6 +7,7 @@ import { Ago, Badge, Command, count, Pager, Trouble, usePages, useTitle } from "
 import { Rejections } from "../proxies/proxies";
 import { link } from "../client/route";
 import { searched, SearchField } from "../components/search";
+import { Table } from "../components/table";
 import type { Fleet, FleetList, MissingNode, TrafficSummaries, TrafficSummary } from "../wire";
 
 const pageSize = 50;
@@ -53,10 +54,10 @@ export function Fleets({ tenant }: { tenant: string }) {
       {noTraffic && <p class="hint">No traffic data: {noTraffic.message}</p>}
       <MissingNodes missing={live?.missing} />
       {fleets && fleets.length > 0 && (
-        <table>
-          <thead><tr><th>Fleet</th><th>Traffic</th><th>Rollout</th><th class="medium">Proxies</th><th class="wide">Revision</th><th class="wide">Last change</th></tr></thead>
+        <Table>
+          <thead><tr><th>Fleet</th><th>Traffic</th><th>Rollout</th><th>Proxies</th><th>Revision</th><th>Last change</th></tr></thead>
           <tbody>{fleets.map((f) => <Row key={f.name} tenant={tenant} fleet={f} traffic={trafficOf(f)} missing={live?.missing} />)}</tbody>
-        </table>
+        </Table>
       )}
       <MissingMetrics of={live?.items} />
       <Pager pages={pages} next={data?.next} />
@@ -74,13 +75,13 @@ function Row({ tenant, fleet: f, traffic: t, missing }: { tenant: string; fleet:
         {t?.reason && severity(t.health) > 0 && <small class="reason"><a href={link(tenant, "fleets", f.name, "routes")}>{backendName(t.reason)}</a></small>}
       </td>
       <td><FleetState fleet={f} />{f.reason && <small class="reason">{f.reason}</small>}{f.needs_retranslation && <small class="reason">needs retranslation</small>}</td>
-      <td class="medium">
+      <td>
         <span class="whole">{count(f.connected, "connected", "connected")}</span>
         {f.rejected > 0 && <>, <Badge state="rejected">{f.rejected} rejected</Badge></>}
         {f.proxies > f.connected && <>, <Badge state="disconnected">{f.proxies - f.connected} disconnected</Badge></>}
       </td>
-      <td class="wide">{f.revision || "none"}{f.stable !== f.revision && <small> (stable: {f.stable || "none"})</small>}</td>
-      <td class="wide">{f.changed && <><Ago at={f.changed.at} /> by {f.changed.by}{f.changed.message && `: ${f.changed.message}`}</>}</td>
+      <td>{f.revision || "none"}{f.stable !== f.revision && <small> (stable: {f.stable || "none"})</small>}</td>
+      <td>{f.changed && <><Ago at={f.changed.at} /> by {f.changed.by}{f.changed.message && `: ${f.changed.message}`}</>}</td>
     </tr>
   );
 }

@@ -7,6 +7,7 @@ import { backendName } from "./names";
 import { Command, Trouble, word } from "../components/parts";
 import { mountPlot } from "../components/plot";
 import { parameters, setParameter } from "../client/route";
+import { Table } from "../components/table";
 import type { MetricReport, ReportedMetric } from "../wire";
 
 // A report covers 60 intervals.
@@ -152,14 +153,14 @@ export function Numbers({ times, lines }: { times: string[]; lines: Line[] }) {
   return (
     <details>
       <summary>Show as table</summary>
-      <table>
+      <Table>
         <thead><tr><th>From</th>{lines.map((l) => <th key={l.name}>{l.name}</th>)}</tr></thead>
         <tbody>
           {times.map((t, i) => (
             <tr key={t}><td>{new Date(t).toLocaleString()}</td>{lines.map((l) => <td key={l.name}>{l.values[i]?.toLocaleString("en", { maximumFractionDigits: 1 }) ?? "–"}</td>)}</tr>
           )).reverse()}
         </tbody>
-      </table>
+      </Table>
     </details>
   );
 }

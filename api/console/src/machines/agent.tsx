@@ -3,6 +3,7 @@ import { AgentHealth, DrainButton } from "./drain";
 import { backendName } from "../fleets/names";
 import { Ago, Badge, count } from "../components/parts";
 import { link } from "../client/route";
+import { Table } from "../components/table";
 import type { Agent, Crash } from "../wire";
 
 const states: Record<string, [string, string]> = {
@@ -42,7 +43,7 @@ export function AgentView({ agent: a, reload }: { agent: Agent; reload: () => vo
         </dd></>}
       </dl>
       {envoy?.clusters && (
-        <table>
+        <Table>
           <thead><tr><th>Upstream cluster</th><th>Healthy hosts</th><th>Unhealthy hosts</th></tr></thead>
           <tbody>
             {envoy.clusters.map((c) => (
@@ -53,7 +54,7 @@ export function AgentView({ agent: a, reload }: { agent: Agent; reload: () => vo
               </tr>
             ))}
           </tbody>
-        </table>
+        </Table>
       )}
       {facts?.truncated && <p><small>The agent shortened these lists; unhealthy clusters come first.</small></p>}
     </section>

@@ -40,7 +40,7 @@ export function AgentTable({ tenant, fleet }: { tenant: string; fleet?: string }
     <>
       <Trouble error={error} />
       {data?.items.length === 0 && <p>No machine has joined yet. With a join token{!hasRole("admin", tenant) && " from an administrator"}, one command turns a Linux machine into a proxy.</p>}
-      <Rows class="agents" all={data?.items ?? []} head={<><th>Agent</th><th>State</th><th>Health</th>{!fleet && <th class="medium">Fleet</th>}<th class="wide">Envoy</th><th class="wide">Agent version</th><th class="wide">Last contact</th>{operator && <th>Action</th>}</>}>
+      <Rows class="agents" all={data?.items ?? []} head={<><th>Agent</th><th>State</th><th>Health</th>{!fleet && <th>Fleet</th>}<th>Envoy</th><th>Agent version</th><th>Last contact</th>{operator && <th>Action</th>}</>}>
         {(a) => (
           <tr key={a.id}>
             <td><a href={link(tenant, "proxies", a.id)}>{a.id}</a></td>
@@ -49,13 +49,13 @@ export function AgentTable({ tenant, fleet }: { tenant: string; fleet?: string }
               {a.last_crash && <small class="reason">crashed <Ago at={a.last_crash.at} />: {cause(a.last_crash)}</small>}
             </td>
             <td><AgentHealth agent={a} /></td>
-            {!fleet && <td class="medium"><a href={link(tenant, "fleets", a.fleet, "machines")}>{a.fleet}</a></td>}
-            <td class="wide">
+            {!fleet && <td><a href={link(tenant, "fleets", a.fleet, "machines")}>{a.fleet}</a></td>}
+            <td>
               {a.envoy_version ?? "–"}
               {a.installed_envoy_version && a.installed_envoy_version !== a.envoy_version && <small class="reason">installed: {a.installed_envoy_version}</small>}
             </td>
-            <td class="wide">{a.version ?? "–"}</td>
-            <td class="wide"><Ago at={a.last_contact} /></td>
+            <td>{a.version ?? "–"}</td>
+            <td><Ago at={a.last_contact} /></td>
             {operator && <td><DrainButton agent={a} done={reload} /></td>}
           </tr>
         )}
@@ -72,13 +72,13 @@ function Tokens({ tenant, list, reload }: { tenant: string; list: JoinTokenList;
   return (
     <section aria-label="Join tokens">
       <h2>Join tokens</h2>
-      <Rows all={list.items} more={!!list.next} head={<><th>Token</th><th>Fleet</th><th>State</th><th class="medium">Used</th><th class="wide">Expires</th><th class="wide">Created</th><th>Action</th></>}>
+      <Rows all={list.items} more={!!list.next} head={<><th>Token</th><th>Fleet</th><th>State</th><th>Used</th><th>Expires</th><th>Created</th><th>Action</th></>}>
         {(t) => (
           <tr key={t.fleet + "/" + t.name}>
             <td>{t.name}</td><td>{t.fleet}</td><td>{t.state}</td>
-            <td class="medium">{t.used} of {t.uses}</td>
-            <td class="wide">{new Date(t.expires).toLocaleString()}</td>
-            <td class="wide"><Ago at={t.at} /> by {t.by}</td>
+            <td>{t.used} of {t.uses}</td>
+            <td>{new Date(t.expires).toLocaleString()}</td>
+            <td><Ago at={t.at} /> by {t.by}</td>
             <td><Revoke work={() => send("DELETE", tokenPath(tenant, t.fleet, t.name)).then(reload)} name={t.name} /></td>
           </tr>
         )}

@@ -100,11 +100,11 @@ function Progress({ tenant, u }: { tenant: string; u: Upgrade }) {
         {finished} of {count(total, "machine")} {name("upgraded")}{u.waves > 0 && `; wave ${u.wave} of ${u.waves}`}
         <progress max={total || 1} value={finished} aria-label={`Machines ${name("upgraded")}`} />
       </div>
-      <Rows all={sorted} head={<><th>Machine</th><th class="medium">Zone</th><th>Wave</th><th>State</th></>}>
+      <Rows all={sorted} head={<><th>Machine</th><th>Zone</th><th>Wave</th><th>State</th></>}>
         {(m: UpgradeMachine) => (
           <tr key={m.id}>
             <td><a href={link(tenant, "proxies", m.id)}>{m.id}</a></td>
-            <td class="medium">{m.zone || "–"}</td>
+            <td>{m.zone || "–"}</td>
             <td>{m.wave || "–"}</td>
             <td><Badge state={looks[m.state]!}>{name(m.state)}</Badge>{m.detail && <small class="reason" title={m.detail}>{m.detail}</small>}</td>
           </tr>

@@ -146,13 +146,13 @@ function Counts({ group: g, to }: { group: ProxyGroup; to: (status?: string) => 
   const connected = g.proxies - g.disconnected;
   return (
     <>
-      <td class="number" data-label={g.proxies === 1 ? "proxy" : "proxies"}>{g.proxies ? <a href={to()}>{number(g.proxies)}</a> : 0}</td>
+      <td class="number">{g.proxies ? <a href={to()}>{number(g.proxies)}</a> : 0}</td>
       <td><Bar group={g} to={to} /></td>
       {states.map((status) => (g[status]
-        ? <td key={status} class={`number ${status}`} data-label={status}><a href={to(status)}>{number(g[status])}</a></td>
+        ? <td key={status} class={`number ${status}`}><a href={to(status)}>{number(g[status])}</a></td>
         : <td key={status} class="number zero">0</td>))}
       {connected ? (
-        <td class="number" data-label="on the newest revision" title={`${number(g.newest)} of ${number(connected)} connected`}>
+        <td class="number" title={`${number(g.newest)} of ${number(connected)} connected`}>
           {g.newest < connected ? <b>{share(g.newest, connected)}</b> : "100%"}
         </td>
       ) : <td class="number zero">–</td>}

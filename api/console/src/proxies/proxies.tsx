@@ -4,6 +4,7 @@ import { useData } from "../client/live";
 import { Ago, Badge, Command, count, Pager, Trouble, usePages, useTitle, word } from "../components/parts";
 import { link, parameters, route, setParameter } from "../client/route";
 import { searched, SearchField } from "../components/search";
+import { Table } from "../components/table";
 import type { Proxy, ProxyList, RejectionGroupList } from "../wire";
 
 const pageSize = 50;
@@ -62,24 +63,24 @@ function ActiveFilter({ filter: [name, value] }: { filter: Filter }) {
 function ProxyTable({ tenant, proxies, withFleet }: { tenant: string; proxies: Proxy[]; withFleet: boolean }) {
   const withRegions = proxies.some((p) => p.locality?.region);
   return (
-    <table>
-      <thead><tr><th>Proxy</th>{withFleet && <th class="medium">Fleet</th>}<th>State</th><th>Revision</th><th class="wide">Build</th>{withRegions && <th class="wide">Region</th>}<th class="wide">Zone</th><th class="wide">Node</th><th class="wide">Since</th></tr></thead>
+    <Table>
+      <thead><tr><th>Proxy</th>{withFleet && <th>Fleet</th>}<th>State</th><th>Revision</th><th>Build</th>{withRegions && <th>Region</th>}<th>Zone</th><th>Node</th><th>Since</th></tr></thead>
       <tbody>
         {proxies.map((p) => (
           <tr key={p.id}>
             <td><a href={link(tenant, "proxies", p.id)}>{p.id}</a></td>
-            {withFleet && <td class="medium"><a href={link(tenant, "fleets", p.fleet)}>{p.fleet}</a></td>}
+            {withFleet && <td><a href={link(tenant, "fleets", p.fleet)}>{p.fleet}</a></td>}
             <td><ProxyState proxy={p} /></td>
             <td>{p.revision || "–"}{p.due !== p.revision && <small> (desired: {p.due})</small>}</td>
-            <td class="wide">{p.build || "–"}</td>
-            {withRegions && <td class="wide">{p.locality?.region || "–"}</td>}
-            <td class="wide">{p.locality?.zone || "–"}</td>
-            <td class="wide">{[...new Set(p.streams.map((s) => s.node))].join(", ") || "–"}</td>
-            <td class="wide"><Ago at={p.changed_at} /></td>
+            <td>{p.build || "–"}</td>
+            {withRegions && <td>{p.locality?.region || "–"}</td>}
+            <td>{p.locality?.zone || "–"}</td>
+            <td>{[...new Set(p.streams.map((s) => s.node))].join(", ") || "–"}</td>
+            <td><Ago at={p.changed_at} /></td>
           </tr>
         ))}
       </tbody>
-    </table>
+    </Table>
   );
 }
 

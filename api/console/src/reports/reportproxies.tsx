@@ -162,7 +162,7 @@ function buildName(row: ReportedProxies): string {
 
 export function Builds({ report }: { report: Report<ReportedProxies> }) {
   const columns = fields<ReportedProxies>("from", "to", "build", "connected", "disconnected");
-  const head = <><th>Day</th><th>Build</th><th class="number">Connected</th><th class="number medium">Disconnected</th></>;
+  const head = <><th>Day</th><th>Build</th><th class="number">Connected</th><th class="number">Disconnected</th></>;
   return (
     <ReportSection title="Proxies by build" report={report} columns={columns} empty="No proxies were recorded in this period.">
       {(rows) => (
@@ -175,7 +175,7 @@ export function Builds({ report }: { report: Report<ReportedProxies> }) {
                   <td class="whole">{dayOf(row)}</td>
                   <td class="detail">{buildName(row)}</td>
                   <td class="number">{average(row.connected)}</td>
-                  <td class="number medium">{average(row.disconnected)}</td>
+                  <td class="number">{average(row.disconnected)}</td>
                 </tr>
               )}
             </Rows>

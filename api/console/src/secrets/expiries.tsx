@@ -7,6 +7,7 @@ import { link } from "../client/route";
 import { Rows } from "../components/rows";
 import { namesOf, readSecrets } from "./secrets";
 import { UploadButton } from "./upload";
+import { Table } from "../components/table";
 import type { Cluster, Expiry, ExpiryList, ManagedCertificate, ManagedCertificateList, SecretList } from "../wire";
 
 const read = collect((c: ManagedCertificate) => c);
@@ -27,26 +28,26 @@ export function Expiries({ tenant }: { tenant: string }) {
       <Trouble error={error} />
       {data && !data.items.length && !nodes.length && <p>No proxy, secret or node has a certificate yet.</p>}
       {(data?.items.length || nodes.length) ? (
-        <table>
-          <thead><tr><th>Type</th><th>Name</th><th class="medium">Hostnames</th><th class="wide">Fleets</th><th>Expires</th></tr></thead>
+        <Table>
+          <thead><tr><th>Type</th><th>Name</th><th>Hostnames</th><th>Fleets</th><th>Expires</th></tr></thead>
           <tbody>
             {data?.items.map((x) => (
               <tr key={x.kind + x.name + x.fleets}>
                 <td>{x.kind}</td>
                 <td>{x.kind === "issuer" ? x.name : <a href={linkOf(tenant, x)}>{x.name}</a>}</td>
-                <td class="medium">{few(x.kind === "secret" && names.get(x.name) || [])}</td>
-                <td class="wide">{x.fleets ? few(x.fleets) : "all"}</td>
+                <td>{few(x.kind === "secret" && names.get(x.name) || [])}</td>
+                <td>{x.fleets ? few(x.fleets) : "all"}</td>
                 <td><Until date={x.expires} soon={x.soon} /></td>
               </tr>
             ))}
             {!pages.depth && nodes.map((n) => (
               <tr key={n.id}>
-                <td>node</td><td><a href={link(tenant, "cluster")}>{n.id}</a></td><td class="medium">–</td><td class="wide">–</td>
+                <td>node</td><td><a href={link(tenant, "cluster")}>{n.id}</a></td><td>–</td><td>–</td>
                 <td><Until date={n.certificate_expiry!} /></td>
               </tr>
             ))}
           </tbody>
-        </table>
+        </Table>
       ) : null}
       <Pager pages={pages} next={data?.next} />
       <Command text="ecpctl certificates expiries" />
@@ -69,13 +70,13 @@ function Renewed({ tenant }: { tenant: string }) {
   return (
     <section aria-label="Automatic certificates">
       <h2>Automatic certificates</h2>
-      <Rows all={data.items} more={!!data.next} head={<><th>Certificate</th><th class="wide">Names</th><th>Expires</th><th class="wide">Next renewal</th><th>State</th>{operator && <th>Action</th>}</>}>
+      <Rows all={data.items} more={!!data.next} head={<><th>Certificate</th><th>Names</th><th>Expires</th><th>Next renewal</th><th>State</th>{operator && <th>Action</th>}</>}>
         {({ name, names, status: { state, expires, renews, detail } }) => (
           <tr key={name}>
             <td><a href={link(tenant, "secrets", name)}>{name}</a></td>
-            <td class="wide">{few(names)}</td>
+            <td>{few(names)}</td>
             <td>{expires ? <Until date={expires} /> : "–"}</td>
-            <td class="wide">{renews ? <time dateTime={renews}>{new Date(renews).toLocaleString()}</time> : "–"}</td>
+            <td>{renews ? <time dateTime={renews}>{new Date(renews).toLocaleString()}</time> : "–"}</td>
             <td><Badge state={state} />{detail && <small class="detail"> {detail}</small>}</td>
             {operator && <td><Button work={() => renew(name)}>Renew now</Button></td>}
           </tr>
@@ -87,5 +88,5 @@ function Renewed({ tenant }: { tenant: string }) {
 }
 
 function Until({ date, soon = false }: { date: string; soon?: boolean }) {
-  return <><TimeLeft until={date} soon={soon} /> <small class="whole medium">{new Date(date).toLocaleDateString()}</small></>;
+  return <><TimeLeft until={date} soon={soon} /> <small class="whole">{new Date(date).toLocaleDateString()}</small></>;
 }

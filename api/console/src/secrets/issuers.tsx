@@ -2,6 +2,7 @@
 import { path } from "../client/api";
 import { useData } from "../client/live";
 import { Command, few, word } from "../components/parts";
+import { Table } from "../components/table";
 import type { Issuer, IssuerList } from "../wire";
 
 /** Reports whether a new site with these names would need an ACME issuer, which the tenant lacks. */
@@ -21,7 +22,7 @@ export function LocalCAs({ tenant }: { tenant: string }) {
     <section aria-label="Local CAs">
       <h2>Local CAs</h2>
       <p>Install the root certificate on each client. Clients accept it only for these domains and their subdomains.</p>
-      <table>
+      <Table>
         <thead><tr><th>Issuer</th><th>Domains</th><th>Root certificate</th></tr></thead>
         <tbody>
           {local.map(({ name, domains, root }) => (
@@ -32,7 +33,7 @@ export function LocalCAs({ tenant }: { tenant: string }) {
             </tr>
           ))}
         </tbody>
-      </table>
+      </Table>
       <Command text={`ecpctl issuers get ${word(local[0].name)} --root`} />
     </section>
   );

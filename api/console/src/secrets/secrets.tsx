@@ -25,14 +25,14 @@ export function Secrets({ tenant }: { tenant: string }) {
       <div class="row filters"><SearchField label="Search secrets" hint="name, domain, kind, fleet" /></div>
       <Trouble error={error} />
       {data && !found.length && <p>{search ? "No matching secrets." : <>No secrets yet. Create one with <code>ecpctl secrets put</code>.</>}</p>}
-      <Rows all={found} more={!!data?.next} head={<><th>Secret</th><th>Expires</th><th class="wide">Names</th><th class="wide">Kind</th><th class="wide">Used by</th><th>Last change</th></>}>
+      <Rows all={found} more={!!data?.next} head={<><th>Secret</th><th>Expires</th><th>Names</th><th>Kind</th><th>Used by</th><th>Last change</th></>}>
         {(s) => (
           <tr key={s.name}>
             <td><a href={link(tenant, "secrets", s.name)}>{s.name}</a></td>
             <td><Expiry of={s.expires ? [{ not_after: s.expires }] : s.certificates} /></td>
-            <td class="wide">{few(s.keys ?? [...new Set(s.certificates.flatMap(namesOf))])}</td>
-            <td class="wide">{kindOf(s)}</td>
-            <td class="wide">{few(fleetsOf(s.used_by))}</td>
+            <td>{few(s.keys ?? [...new Set(s.certificates.flatMap(namesOf))])}</td>
+            <td>{kindOf(s)}</td>
+            <td>{few(fleetsOf(s.used_by))}</td>
             <td><Ago at={s.at} /> by {s.by}</td>
           </tr>
         )}
@@ -79,14 +79,14 @@ export function SecretPage({ tenant, name }: { tenant: string; name: string }) {
 
 function Certificates({ all }: { all: Certificate[] }) {
   return (
-    <Rows all={all} head={<><th>Certificate</th><th>Expires</th><th>Names</th><th class="wide">Issuer</th><th class="wide">SHA-256</th></>}>
+    <Rows all={all} head={<><th>Certificate</th><th>Expires</th><th>Names</th><th>Issuer</th><th>SHA-256</th></>}>
       {(c) => (
         <tr key={c.fingerprint}>
           <td>{c.subject || "–"}</td>
           <td><Expiry of={[c]} /><small class="reason">{new Date(c.not_after).toLocaleString()}</small></td>
           <td>{c.dns_names?.join(", ") || "–"}</td>
-          <td class="wide">{c.issuer}</td>
-          <td class="wide"><code>{c.fingerprint}</code></td>
+          <td>{c.issuer}</td>
+          <td><code>{c.fingerprint}</code></td>
         </tr>
       )}
     </Rows>
@@ -99,13 +99,13 @@ function Past({ tenant, name, past }: { tenant: string; name: string; past: Past
   return (
     <section aria-label="Previous versions">
       <h2>Previous versions</h2>
-      <Rows all={past} head={<><th>Version</th><th>Expires</th><th>Created</th><th class="wide">Replaced</th><th>Action</th></>}>
+      <Rows all={past} head={<><th>Version</th><th>Expires</th><th>Created</th><th>Replaced</th><th>Action</th></>}>
         {(p) => (
           <tr key={p.n}>
             <td>{p.n}</td>
             <td><Expiry of={p.certificates} /></td>
             <td><Ago at={p.at} /> by {p.by}</td>
-            <td class="wide"><Ago at={p.until} /></td>
+            <td><Ago at={p.until} /></td>
             <td>{may && <a href={`${link(tenant, "secrets", name)}?back=${p.n}`}>roll back to {p.n}</a>}</td>
           </tr>
         )}

@@ -78,12 +78,12 @@ function Content({ tenant, resource, parts }: { tenant: string; resource: unknow
   return (
     <section aria-label="Endpoints">
       <h2>{all.length ? count(all.length, "endpoint") : <Badge state="absent">no endpoints</Badge>}</h2>
-      <Rows all={all} head={<><th>Address</th><th>Health</th><th>Weight</th>{parts && <th>Source</th>}<th class="wide">Priority</th><th class="wide">Locality</th></>}>
+      <Rows all={all} head={<><th>Address</th><th>Health</th><th>Weight</th>{parts && <th>Source</th>}<th>Priority</th><th>Locality</th></>}>
         {(e, i) => (
           <tr key={i}>
             <td>{e.address}</td><td>{e.health || "–"}</td><td>{e.weight || "–"}</td>
             {sources && <td>{sources[i] ? <SourceLink tenant={tenant} name={sources[i]} /> : "manual"}</td>}
-            <td class="wide">{e.priority}</td><td class="wide">{e.place || "–"}</td>
+            <td>{e.priority}</td><td>{e.place || "–"}</td>
           </tr>
         )}
       </Rows>
@@ -97,13 +97,13 @@ function Past({ tenant, name, past }: { tenant: string; name: string; past: Past
   return (
     <section aria-label="Previous versions">
       <h2>Previous versions</h2>
-      <Rows all={past} head={<><th>Version</th><th>Endpoints</th><th>Created</th><th class="wide">Replaced</th><th>Diff</th><th>Action</th></>}>
+      <Rows all={past} head={<><th>Version</th><th>Endpoints</th><th>Created</th><th>Replaced</th><th>Diff</th><th>Action</th></>}>
         {(p, i) => (
           <tr key={p.n}>
             <td>{p.n}</td>
             <td>{p.endpoints || <Badge state="absent">none</Badge>}</td>
             <td><Ago at={p.at} /> by {p.by}</td>
-            <td class="wide"><Ago at={p.until} /></td>
+            <td><Ago at={p.until} /></td>
             <td><a href={`${here}?from=${p.n}&to=${past[i - 1]?.n ?? present}`}>compare with next</a></td>
             <td>{mayChange(tenant) && <a href={`${here}?back=${p.n}`}>roll back to {p.n}</a>}</td>
           </tr>

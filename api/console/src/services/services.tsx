@@ -31,12 +31,12 @@ export function Services({ tenant }: { tenant: string }) {
       </div>
       <Trouble error={error} />
       {data && !found.length && <p>{search ? "No matching services." : deleted ? "No service has been deleted." : <>No services yet. Create one with <code>ecpctl endpoints put</code>.</>}</p>}
-      <Rows all={found} more={!!data?.next} head={<><th>Service</th><th>Endpoints</th><th class="wide">Used by</th><th>Last change</th></>}>
+      <Rows all={found} more={!!data?.next} head={<><th>Service</th><th>Endpoints</th><th>Used by</th><th>Last change</th></>}>
         {(s) => (
           <tr key={s.name}>
             <td><a href={link(tenant, "services", s.name)}>{s.name}</a></td>
             <td>{s.endpoints || <Badge state="absent">none</Badge>}</td>
-            <td class="wide">{few(s.fleets)}</td>
+            <td>{few(s.fleets)}</td>
             <td><Ago at={s.at} /> by {s.by}</td>
           </tr>
         )}

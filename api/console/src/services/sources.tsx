@@ -19,15 +19,15 @@ export function Sources({ tenant }: { tenant: string }) {
       <h1>Sources</h1>
       <Trouble error={error} />
       {data && !data.items.length && <p>No service discovery sources yet. Create one with <code>ecpctl sources apply</code>.</p>}
-      <Rows all={data?.items ?? []} more={!!data?.next} head={<><th>Source</th><th class="wide">Kind</th><th>State</th><th class="wide">Services</th><th>Endpoints</th><th class="wide">Since</th><th>Reason</th></>}>
+      <Rows all={data?.items ?? []} more={!!data?.next} head={<><th>Source</th><th>Kind</th><th>State</th><th>Services</th><th>Endpoints</th><th>Since</th><th>Reason</th></>}>
         {(s) => (
           <tr key={s.name}>
             <td><a href={link(tenant, "sources", s.name)}>{s.name}</a></td>
-            <td class="wide">{kindOf(s)}</td>
+            <td>{kindOf(s)}</td>
             <td><Badge state={s.status.state} /></td>
-            <td class="wide">{s.status.services.length}</td>
+            <td>{s.status.services.length}</td>
             <td>{s.status.services.reduce((n, x) => n + x.endpoints, 0)}</td>
-            <td class="wide"><Ago at={s.status.since} /></td>
+            <td><Ago at={s.status.since} /></td>
             <td><span class="reason">{s.status.detail || few(s.status.services.filter((x) => x.detail).map((x) => `${x.name}: ${x.detail}`))}</span></td>
           </tr>
         )}

@@ -7,6 +7,7 @@ import { searched, SearchField } from "../components/search";
 import { Backends, Certificate, chosenWindow, duration, Gaps, percent, Protection, SiteHealth, siteName, WindowChoice } from "./siteparts";
 import { StatusCard } from "../overview/status";
 import { Streams, useStreams } from "./streams";
+import { Table } from "../components/table";
 import type { Site, Sites as SiteList } from "../wire";
 
 const pageSize = 50;
@@ -46,7 +47,7 @@ export function Sites({ tenant }: { tenant: string }) {
       {search && data?.total === 0 && <NoMatch tenant={tenant} search={search} />}
       {!!data?.total && !sites.length && <p>No more sites.</p>}
       {sites.length > 0 && (
-        <table class="sites">
+        <Table class="sites">
           <thead>
             <tr>
               <th>Site</th><th>Health</th><th class="number">Req/s</th><th class="number">Errors</th><th class="number">p50 / p99</th>
@@ -54,7 +55,7 @@ export function Sites({ tenant }: { tenant: string }) {
             </tr>
           </thead>
           <tbody>{sites.map((s) => <Row key={s.fleet + "/" + s.host} tenant={tenant} site={s} partial={!!data!.missing.length} />)}</tbody>
-        </table>
+        </Table>
       )}
       <Gaps of={sites} />
       <Pager pages={pages} next={data?.next} />
@@ -73,12 +74,12 @@ function Row({ tenant, site: s, partial }: { tenant: string; site: Site; partial
         <SiteHealth traffic={t} partial={partial} />
         <small class="reason">{measured ? t.reason : !!t.logged_failures && count(t.logged_failures, "logged failure")}</small>
       </td>
-      <td class="number" data-label="Req/s">{measured ? figure(t.requests_per_second) : "–"}</td>
-      <td class="number" data-label="Errors">{percent(t, t.error_percent)}</td>
-      <td class="number" data-label="p50 / p99">{t.p50_ms === undefined ? "–" : `${duration(t.p50_ms)} / ${duration(t.p99_ms)}`}</td>
-      <td data-label="Backends"><Backends site={s} /></td>
-      <td data-label="Certificate"><Certificate site={s} /></td>
-      <td data-label="Protection"><Protection site={s} /></td>
+      <td class="number">{measured ? figure(t.requests_per_second) : "–"}</td>
+      <td class="number">{percent(t, t.error_percent)}</td>
+      <td class="number">{t.p50_ms === undefined ? "–" : `${duration(t.p50_ms)} / ${duration(t.p99_ms)}`}</td>
+      <td><Backends site={s} /></td>
+      <td><Certificate site={s} /></td>
+      <td><Protection site={s} /></td>
     </tr>
   );
 }

@@ -6,6 +6,7 @@ import { backendName } from "../fleets/names";
 import { count, few, Pager, type Pages, Trouble } from "../components/parts";
 import { link } from "../client/route";
 import { Backends, chosenWindow } from "./siteparts";
+import { Table } from "../components/table";
 import type { StreamRoute, StreamRoutes } from "../wire";
 
 const pageSize = 50;
@@ -23,12 +24,12 @@ export function Streams({ tenant, streams: { data, error }, pages }: { tenant: s
   return (
     <section aria-label="TCP, TLS and UDP routes">
       <h2>TCP, TLS and UDP routes</h2>
-      <table class="sites streams">
+      <Table class="sites streams">
         <thead>
           <tr><th>Route</th><th>Health</th><th class="number">New connections</th><th class="number">Per second</th><th>Backends</th></tr>
         </thead>
         <tbody>{data.items.map((r) => <Row key={r.fleet + "/" + r.id} tenant={tenant} route={r} />)}</tbody>
-      </table>
+      </Table>
       {[...new Set(unmeasured.map((r) => r.traffic.reason))].map((reason) => (
         <p key={reason} class="hint"><Advice text={`No data for ${few(unmeasured.filter((r) => r.traffic.reason === reason).map(title))}: ${reason}`} /></p>
       ))}
@@ -59,12 +60,12 @@ function Row({ tenant, route: r }: { tenant: string; route: StreamRoute }) {
         <HealthBadge health={t.health} />{t.partial && <small> (partial)</small>}
         <small class="reason">{(measured || t.health !== "no_data") && backendName(t.reason ?? "")}</small>
       </td>
-      <td class="number" data-label="New connections">
+      <td class="number">
         {t.connections?.toLocaleString("en") ?? "–"}
         {t.shared && <small title={`Includes other routes with the statistics name ${r.name}`}> (shared)</small>}
       </td>
-      <td class="number" data-label="Per second">{figure(t.connections_per_second)}</td>
-      <td data-label="Backends"><Backends site={r} /></td>
+      <td class="number">{figure(t.connections_per_second)}</td>
+      <td><Backends site={r} /></td>
     </tr>
   );
 }
