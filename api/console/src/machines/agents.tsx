@@ -13,13 +13,13 @@ import type { AgentList, FleetList, JoinToken, JoinTokenCreated, JoinTokenList }
 const readTokens = collect((t: JoinToken) => t);
 
 export function Agents({ tenant }: { tenant: string }) {
-  useTitle("Agents");
+  useTitle("Machines");
   const admin = hasRole("admin", tenant), [adding, setAdding] = useState(false);
   const tokens = useData<JoinTokenList>(admin ? path("tenants", tenant, "join-tokens") + "?limit=1000" : "", { kinds: /^(join_token|agent)_/, read: readTokens });
   return (
     <main>
       <div class="row">
-        <h1>Agents</h1>
+        <h1>Machines</h1>
         {admin && <div class="actions"><button type="button" class="main" onClick={() => setAdding(true)}>Create join token</button></div>}
       </div>
       <AgentTable tenant={tenant} />
@@ -40,7 +40,7 @@ export function AgentTable({ tenant, fleet }: { tenant: string; fleet?: string }
     <>
       <Trouble error={error} />
       {data?.items.length === 0 && <p>No machine has joined yet. With a join token{!hasRole("admin", tenant) && " from an administrator"}, one command turns a Linux machine into a proxy.</p>}
-      <Rows class="agents" all={data?.items ?? []} head={<><th>Agent</th><th>State</th><th>Health</th>{!fleet && <th>Fleet</th>}<th>Envoy</th><th>Agent version</th><th>Last contact</th>{operator && <th>Action</th>}</>}>
+      <Rows class="agents" all={data?.items ?? []} head={<><th>Machine</th><th>State</th><th>Health</th>{!fleet && <th>Fleet</th>}<th>Envoy</th><th>Agent version</th><th>Last contact</th>{operator && <th>Action</th>}</>}>
         {(a) => (
           <tr key={a.id}>
             <td><a href={link(tenant, "proxies", a.id)}>{a.id}</a></td>

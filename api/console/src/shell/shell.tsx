@@ -1,0 +1,19 @@
+// The frame of all pages for a user who has signed in.
+import { WrittenFindings } from "../components/findings";
+import { ConnectionBanner } from "../session/connection";
+import type { Whoami } from "../wire";
+import { useFocusOnNavigation } from "./focus";
+import { type Address, CurrentPage } from "./pages";
+import { Sidebar } from "./sidebar";
+
+export function Shell({ address, user }: { address: Address; user: Whoami }) {
+  useFocusOnNavigation();
+  return (
+    <>
+      <Sidebar address={address} user={user} />
+      <ConnectionBanner />
+      <WrittenFindings key={address.tenant} />
+      <CurrentPage address={address} />
+    </>
+  );
+}
