@@ -83,7 +83,7 @@ func (s *Server) newSubjects() *subjects {
 	})
 	x.fleets = fleets.New(node, fleets.Deps{
 		Proxies: x.proxies, Traffic: x.traffic, Resources: deps.Resources, Translations: translations,
-		Archive: deps.Archive,
+		Pipeline: x.pipeline, Archive: deps.Archive,
 	})
 	x.changes = changes.New(node, changes.Deps{
 		Pipeline: x.pipeline, Fleets: x.fleets, Secrets: x.secrets, Resources: deps.Resources,

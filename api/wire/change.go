@@ -186,6 +186,9 @@ type Revision struct {
 	RevertOf uint64 `json:"revert_of,omitempty"`
 	// Resources counts them by type; only in the answer for one revision.
 	Resources map[string]int `json:"resources,omitempty"`
+	// Outcome and Undone are as in [FleetStatus]. Only a list with ?outcomes=true has them.
+	Outcome string  `json:"outcome,omitempty"`
+	Undone  *Undone `json:"undone,omitempty"`
 }
 
 // Diff is the difference between two revisions of a fleet.
@@ -196,6 +199,10 @@ type Diff struct {
 	Changed []Change `json:"changed"`
 	// Documents lists the changed documents, which are not in Changed.
 	Documents []Change `json:"documents,omitempty"`
+	// Impact, ImpactTotal and ImpactTruncated are as in [Changed]. They are set only with ?impact=true.
+	Impact          []Impact `json:"impact,omitempty"`
+	ImpactTotal     int      `json:"impact_total,omitempty"`
+	ImpactTruncated bool     `json:"impact_truncated,omitempty"`
 }
 
 // Resource is one Envoy message of a revision.

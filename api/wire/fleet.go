@@ -40,6 +40,8 @@ type Fleet struct {
 	State string `json:"state,omitempty"`
 	// Reason says what the last rollout waits for, or why it has failed.
 	Reason string `json:"reason,omitempty"`
+	// AwaitsApproval is true if the last rollout continues only when somebody promotes it.
+	AwaitsApproval bool `json:"awaits_approval,omitempty"`
 	// Index is the log index of the last change, its revision included.
 	Index    uint64            `json:"index"`
 	Labels   map[string]string `json:"labels"`

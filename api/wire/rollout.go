@@ -148,6 +148,9 @@ type RolloutStep struct {
 	Synced   uint32 `json:"synced"`
 	Rejected uint32 `json:"rejected"`
 	Gates    []Gate `json:"gates"`
+	// Selector and Approval are those of the strategy's step. A step for each zone selects its zone.
+	Selector string `json:"selector,omitempty"`
+	Approval bool   `json:"approval,omitempty"`
 }
 
 // Gate is a condition for the next step.

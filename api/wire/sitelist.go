@@ -75,10 +75,16 @@ type SiteHistoryEntry struct {
 	Name   string    `json:"name"`
 	At     time.Time `json:"at"`
 	Detail string    `json:"detail,omitempty"`
+	// By is the author. It is empty for a deletion and for service discovery.
+	By string `json:"by,omitempty"`
+	// Message is set only for a revision.
+	Message string `json:"message,omitempty"`
 	// Revert is the command that restores the state before the change, if there is one. It also reverts
 	// the fleet's LaterRevisions.
 	Revert         string `json:"revert,omitempty"`
 	LaterRevisions uint64 `json:"later_revisions,omitempty"`
+	// RevertTo is the revision or version that Revert restores.
+	RevertTo uint64 `json:"revert_to,omitempty"`
 	// RevertOnly is the command that undoes only this revision, unless a later one conflicts with it.
 	RevertOnly string `json:"revert_only,omitempty"`
 }

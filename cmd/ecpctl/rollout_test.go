@@ -175,6 +175,15 @@ func TestPauseByARestoreIsExplained(t *testing.T) {
 	ecpctl(t, s.url, "", "fleets", "get", "edge", "-o", "json").prints(reason).omits("the restored backup")
 }
 
+func TestFleetsAdvisesPromotionAtAnApproval(t *testing.T) {
+	t.Parallel()
+	s := newCanned(t)
+	s.on("GET /tenants/default/fleets/edge", 200, wire.Fleet{
+		Name: "edge", Tenant: "default", State: wire.RolloutPaused, Reason: "waits for somebody to promote it", AwaitsApproval: true,
+	})
+	ecpctl(t, s.url, "", "fleets", "get", "edge").prints("ecpctl --tenant default rollout promote --fleet edge").omits("resume")
+}
+
 func TestPauseBesideAnotherJob(t *testing.T) {
 	t.Parallel()
 	clusterNamed := func(name string) string { return fmt.Sprintf(`{"@type": %s, name: %s}`, envoyfile.TypeCluster, name) }

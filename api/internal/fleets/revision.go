@@ -3,11 +3,16 @@ package fleets
 import (
 	"strconv"
 
+	"github.com/org/envoy-control-plane/api/internal/proxies"
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/revision/outcomes"
 )
+
+// outcomeCost is charged for each later revision that is read to find a revision's outcome.
+const outcomeCost = 4
 
 func revisionJSON(info *fsmpb.Revision) wire.Revision {
 	out := wire.Revision{
@@ -28,10 +33,22 @@ func listRevisions(c *rest.Call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	withOutcomes, err := c.QueryBool("outcomes")
+	if err != nil {
+		return nil, err
+	}
+	show := func(r *fsm.Revision) wire.Revision {
+		out := revisionJSON(r.Info)
+		if withOutcomes {
+			c.Charge(outcomeCost * int(f.GetRevision()-out.Revision))
+			o := outcomes.Of(st, f.GetTenant(), f.GetName(), out.Revision)
+			out.Outcome, out.Undone = string(o.Kind), proxies.UndoneJSON(o)
+		}
+		return out
+	}
 	before, _ := strconv.ParseUint(p.After, 10, 64) // "" is from the newest
 	key := func(r *fsm.Revision) string { return strconv.FormatUint(r.Info.GetRevision(), 10) }
-	return rest.Paginate(p, st.Revisions(f.GetTenant(), f.GetName(), before), key, nil,
-		func(r *fsm.Revision) wire.Revision { return revisionJSON(r.Info) }), nil
+	return rest.Paginate(p, st.Revisions(f.GetTenant(), f.GetName(), before), key, nil, show), nil
 }
 
 // revisionParam returns the revision that the path names.
@@ -62,6 +79,10 @@ func (s *Service) diffRevisions(c *rest.Call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	withImpact, err := c.QueryBool("impact")
+	if err != nil {
+		return nil, err
+	}
 	to, err := s.revisionParam(c, st)
 	if err != nil {
 		return nil, err
@@ -82,6 +103,11 @@ func (s *Service) diffRevisions(c *rest.Call, st *fsm.State) (any, error) {
 	out.Changed, out.Documents = ChangesJSON(fsm.Diff(from, to))
 	if content {
 		if err := s.AddContent(c, from, to, out.Documents, out.Changed); err != nil {
+			return nil, err
+		}
+	}
+	if withImpact && len(out.Changed) > 0 {
+		if err := s.deps.Pipeline.AddDiffImpact(c, from, to, &out); err != nil {
 			return nil, err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"context"
 
 	"github.com/org/envoy-control-plane/api/internal/livetraffic"
+	"github.com/org/envoy-control-plane/api/internal/pipeline"
 	"github.com/org/envoy-control-plane/api/internal/proxies"
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/translation"
@@ -16,6 +17,7 @@ import (
 
 // Deps are the dependencies of a [Service].
 type Deps struct {
+	Pipeline     *pipeline.Service
 	Proxies      *proxies.Service
 	Traffic      *livetraffic.Service
 	Resources    rest.Resources

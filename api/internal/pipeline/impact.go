@@ -10,6 +10,7 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
@@ -27,6 +28,27 @@ func AddImpact(ctx context.Context, r *review.Review, body *wire.Changed) error 
 	if err != nil {
 		return err
 	}
+	body.Impact = busiestRules(diff, routes)
+	body.ImpactTotal, body.ImpactTruncated = len(diff.Changes), diff.Truncated
+	return nil
+}
+
+// AddDiffImpact adds the affected rules to the difference between two revisions. from may be nil.
+func (s *Service) AddDiffImpact(c *rest.Call, from, to *fsm.Revision, body *wire.Diff) error {
+	// Even small revisions can be expensive to compare, so this is a large read, as in a dry run.
+	c.EndTurn()
+	if err := c.Reserve(math.MaxInt32); err != nil {
+		return err
+	}
+	diff := impact.Compare(from, to)
+	c.EndTurn()
+	body.Impact = busiestRules(diff, s.earlierTraffic(c.Ctx, c.Param("tenant"), c.Param("fleet"), diff.Changes))
+	body.ImpactTotal, body.ImpactTruncated = len(diff.Changes), diff.Truncated
+	return nil
+}
+
+// busiestRules describes at most maxImpact of the affected rules.
+func busiestRules(diff impact.Diff, routes traffic.Routes) (rows []wire.Impact) {
 	for _, change := range diff.Changes {
 		row := wire.Impact{Site: change.Site, Rule: change.Rule, Effect: effectOf(change), Detail: change.Detail}
 		if change.Old != nil && len(change.Old.Stats) > 0 && routes.Reporting > 0 {
@@ -34,13 +56,12 @@ func AddImpact(ctx context.Context, r *review.Review, body *wire.Changed) error 
 				row.RequestsPerSecond = new(math.Round(1000*n/max(routes.Seconds, 1)) / 1000)
 			}
 		}
-		body.Impact = append(body.Impact, row)
+		rows = append(rows, row)
 	}
-	slices.SortStableFunc(body.Impact, func(a, b wire.Impact) int {
+	slices.SortStableFunc(rows, func(a, b wire.Impact) int {
 		return cmp.Compare(*cmp.Or(b.RequestsPerSecond, new(0.0)), *cmp.Or(a.RequestsPerSecond, new(0.0)))
 	})
-	body.Impact, body.ImpactTotal, body.ImpactTruncated = body.Impact[:min(len(body.Impact), maxImpact)], len(diff.Changes), diff.Truncated
-	return nil
+	return rows[:min(len(rows), maxImpact)]
 }
 
 // earlierTraffic returns the statistics of the old rules. It is truncated if a node does not respond,

@@ -119,6 +119,18 @@ func (w *watch) setOutcome(ctx context.Context, st *fsm.State, status *wire.Flee
 	if o.Withdrawn() {
 		status.Converged = false // even without proxies
 	}
+	out := UndoneJSON(o)
+	if out.Proxy != "" {
+		out.Reason = w.s.Blame(ctx, st, Target{w.Tenant, w.Fleet, out.Revision - 1}, "", out.Reason)
+	}
+	status.Undone = out
+}
+
+// UndoneJSON says why a change is gone, or returns nil if it is not.
+func UndoneJSON(o outcomes.Outcome) *wire.Undone {
+	if o.Kind != outcomes.Undone {
+		return nil
+	}
 	by, undo := o.UndoneBy, o.UndoneBy.GetUndo()
 	out := &wire.Undone{Revision: by.GetRevision(), Proxy: undo.GetProxy(), Delivered: o.WasDelivered}
 	switch {
@@ -132,10 +144,7 @@ func (w *watch) setOutcome(ctx context.Context, st *fsm.State, status *wire.Flee
 		out.Cause = wire.CauseRevert
 		out.Reason = fmt.Sprintf("revert of revision %d by %s", by.GetRevertOf(), by.GetBy())
 	}
-	if out.Proxy != "" {
-		out.Reason = w.s.Blame(ctx, st, Target{w.Tenant, w.Fleet, by.GetRevision() - 1}, "", out.Reason)
-	}
-	status.Undone = out
+	return out
 }
 
 // cannotConverge reports whether a status is that of an undone revision for which no proxy counts as synced.

@@ -147,11 +147,13 @@ func (l *Live) revisions(ctx context.Context, list *List, site *explain.Site) (o
 			continue
 		}
 		entry := wire.SiteHistoryEntry{Kind: wire.SiteChangeRevision, Name: fmt.Sprint(n), At: at, Detail: t.detail, LaterRevisions: later}
+		entry.By, entry.Message = rev.Info.GetBy(), rev.Info.GetMessage()
 		// No command may restore a failed revision.
 		r, _ := l.State.Rollout(l.Tenant, l.Fleet, n-1)
 		failed := rolloutstate.HasFailed(sitecheck.WithRevert(l.State, r))
 		if !failed && !l.replacedFailingBackend(n, site) {
 			entry.Revert = l.revert("rollback --fleet", l.Fleet, n-1)
+			entry.RevertTo = n - 1
 			entry.RevertOnly = l.revertOnly(list, n)
 		}
 		undoes := rev.Info.GetUndo() != nil || rev.Info.GetRollbackOf() != 0 || sitecheck.IsRevert(rev.Info)
@@ -188,7 +190,7 @@ func (l *Live) liveChanges(site *explain.Site) (out []change) {
 		c := change{SiteHistoryEntry: wire.SiteHistoryEntry{Kind: wire.SiteChangeEndpoints, Name: name}}
 		own := fsm.WrittenByHand(e)
 		if own != nil || e == nil {
-			out = append(out, l.replacements(c, "endpoints rollback", own.GetHash(), slices.Collect(l.State.PastEndpoints(l.Tenant, name)))...)
+			out = append(out, l.replacements(c, "endpoints rollback", own, slices.Collect(l.State.PastEndpoints(l.Tenant, name)))...)
 		}
 		if e.GetAt() > own.GetAt() {
 			c.At, c.Detail = time.Unix(0, e.GetAt()).UTC(), "changed by service discovery"
@@ -200,19 +202,39 @@ func (l *Live) liveChanges(site *explain.Site) (out []change) {
 		secret, _ := l.State.Secret(l.Tenant, name)
 		c := change{SiteHistoryEntry: wire.SiteHistoryEntry{Kind: wire.SiteChangeSecret, Name: name}, certificate: slices.Contains(site.Secrets, name)}
 		past := slices.DeleteFunc(slices.Collect(l.State.PastSecrets(l.Tenant, name)), func(p *fsmpb.Past) bool { return !fsm.Serves(p.GetSecret(), l.Fleet) })
-		out = append(out, l.replacements(c, "secrets rollback", secret.GetHash(), past)...)
+		out = append(out, l.replacements(c, "secrets rollback", secret, past)...)
 	}
 	return out
 }
 
-// replacements returns a copy of c for the end of each previous version. hash is the current version's.
-func (l *Live) replacements(c change, command string, hash []byte, past []*fsmpb.Past) (out []change) {
-	hashOf := func(p *fsmpb.Past) []byte { return slices.Concat(p.GetEndpoints().GetHash(), p.GetSecret().GetHash()) }
+// version is one content of endpoints or of a secret. It may be a nil pointer.
+type version interface {
+	GetHash() []byte
+	GetAt() int64
+	GetBy() string
+}
+
+func versionOf(p *fsmpb.Past) version {
+	if p.GetSecret() != nil {
+		return p.GetSecret()
+	}
+	return p.GetEndpoints()
+}
+
+// replacements returns a copy of c for the end of each previous version, newest first.
+func (l *Live) replacements(c change, command string, current version, past []*fsmpb.Past) (out []change) {
+	next := current
 	for i, p := range past {
 		c.At, c.Revert = time.Unix(0, p.GetUntil()).UTC(), l.revert(command, c.Name, p.GetNumber())
+		c.RevertTo = p.GetNumber()
+		c.By = ""
+		if next.GetAt() == p.GetUntil() { // otherwise the version was deleted, and nothing records by whom
+			c.By = next.GetBy()
+		}
 		c.delivered = c.At
-		c.undoes = slices.ContainsFunc(past[i:], func(p *fsmpb.Past) bool { return bytes.Equal(hashOf(p), hash) })
-		out, hash = append(out, c), hashOf(p)
+		c.undoes = slices.ContainsFunc(past[i:], func(p *fsmpb.Past) bool { return bytes.Equal(versionOf(p).GetHash(), next.GetHash()) })
+		out = append(out, c)
+		next = versionOf(p)
 	}
 	return out
 }

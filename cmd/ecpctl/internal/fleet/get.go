@@ -81,6 +81,9 @@ resources are out of date after an upgrade; see "ecpctl retranslate".`,
 
 func fleetReason(f wire.Fleet) string {
 	f.Reason = cli.ExplainRestore(f.Reason)
+	if f.AwaitsApproval { // a resumed rollout would only pause again
+		return f.Reason + `; to approve, run "ecpctl --tenant ` + f.Tenant + ` rollout promote --fleet ` + f.Name + `"`
+	}
 	if f.State == wire.RolloutPaused && f.Rejected == 0 {
 		return strings.TrimPrefix(f.Reason+`; to continue, run "ecpctl --tenant `+f.Tenant+` rollout resume --fleet `+f.Name+`"`, "; ")
 	}

@@ -284,6 +284,9 @@ func printSiteDetails(t *cli.Table, s *wire.Site, window time.Duration) {
 	}
 	if c := s.LastChange; c != nil {
 		t.Row("Last change:", fmt.Sprintf("%s %s at %s%s", c.Kind, c.Name, cli.FormatTime(c.At), cli.Prefixed(": ", c.Detail)))
+		if c.By != "" {
+			t.Row("Changed by:", c.By+cli.Prefixed(": ", c.Message))
+		}
 		if command := cmp.Or(c.RevertOnly, c.Revert); command != "" {
 			t.Row("To revert:", cli.Advice(command))
 		}
