@@ -39,6 +39,7 @@ func TestConsoleSiteOptions(t *testing.T) {
 	b.invalid("rate_limit", "100/s")
 	fill("rate_limit 5000/h", "health_check /", "max_body 1MB")
 	b.does("tick the boxes", `document.querySelectorAll("[name=sticky], [name=compress]").forEach((box) => box.click()), ""`)
+	b.press("Show YAML")
 	b.sees("added document SecurityPolicy/default/wiki.example.com", "Brotli", "ecp-sticky")
 	b.accessible()
 	b.fitsPhone()

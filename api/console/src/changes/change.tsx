@@ -1,13 +1,15 @@
 // The editor page: enter documents and resources, preview the change, and apply it.
+import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { get, path, Problem, query, send } from "../client/api";
 import { type ChangeSet, changeSet } from "./changeset";
-import { allChanges, Changes, Draining, Remarks } from "../components/diff";
+import { allChanges } from "../components/diff";
 import { Editor } from "../components/editor";
 import { clusterExample, routeExample } from "./examples";
 import { isProbeRefusal, useProbedWrite } from "../components/findings";
-import { Impact } from "./impact";
-import { Button, Command, count, Trouble, useTitle, word } from "../components/parts";
+import { draftOrigins } from "./origins";
+import { ChangeSummary, Reach } from "./summary";
+import { Button, Command, Trouble, useTitle, word } from "../components/parts";
 import { go, link, parameters } from "../client/route";
 import type { GatewayDocument } from "../fleets/document";
 import type { Changed, FieldError, Resource } from "../wire";
@@ -92,9 +94,8 @@ export function ChangePage({ tenant, fleet }: { tenant: string; fleet: string })
       )}
       {(retranslate || !mistakes.length) && <Trouble error={error} />}
       {(force || problem && passable.includes(problem.code)) && <label><input type="checkbox" checked={force} onChange={(e) => setForce(e.currentTarget.checked)} /> Force this change</label>}
-      {changed && <Preview changed={changed} set={trial.set!} />}
-      {changed && allChanges(changed).length > 0 && (
-        <section class="card" aria-label="Apply">
+      {changed && <Preview changed={changed} set={trial.set!} message={message} decision={allChanges(changed).length > 0 && (
+        <>
           <div class="row filters">
             <label>Message <input value={message} placeholder="reason" onInput={(e) => setMessage(e.currentTarget.value)} /></label>
             <label>Strategy <select value={strategy} onChange={(e) => setStrategy(e.currentTarget.value)}>
@@ -107,8 +108,8 @@ export function ChangePage({ tenant, fleet }: { tenant: string; fleet: string })
             <Button kind="main" work={apply} disabled={!previewed}>Apply</Button>
           </div>
           {question}
-        </section>
-      )}
+        </>
+      )} />}
       <Command text={`ecpctl ${command} --fleet ${word(fleet)} --wait`} />
     </main>
   );
@@ -141,31 +142,12 @@ function inEditor(m: FieldError, set: ChangeSet): FieldError {
   return { ...m, line: set.source(m.line), path: m.path.replace(/^(upsert|documents|delete|delete_documents)(\[\d+\]\.?|$)/, "") };
 }
 
-function Preview({ changed: c, set }: { changed: Changed; set: ChangeSet }) {
+function Preview({ changed, set, message, decision }: { changed: Changed; set: ChangeSet; message: string; decision: ComponentChildren }) {
+  const preview = { ...changed, warnings: changed.warnings?.map((m) => inEditor(m, set)), notices: changed.notices?.map((m) => inEditor(m, set)) };
   return (
-    <section aria-label="Preview">
+    <section class="card" aria-label="Preview">
       <h2>Preview</h2>
-      <Reach changed={c} />
-      <Remarks warnings={c.warnings?.map((m) => inEditor(m, set))} notices={c.notices?.map((m) => inEditor(m, set))} />
-      <Changes changed={c.changed} documents={c.documents} />
+      <ChangeSummary lead={<Reach of={changed} />} origins={decision ? draftOrigins(message) : undefined} preview={preview} decision={decision} />
     </section>
-  );
-}
-
-/** Says which proxies and sites a previewed change affects. */
-export function Reach({ changed: preview }: { changed: Changed }) {
-  const { changed, documents, affected } = preview;
-  return (
-    <>
-      {affected && changed.length > 0 && (
-        <p>
-          This change will reach {count(affected.connected, "connected proxy", "connected proxies")} in {count(Math.max(affected.steps.length, 1), "step")}
-          {affected.steps.length > 1 && affected.steps[0]!.proxies > 0 && `, starting with ${count(affected.steps[0]!.proxies, "proxy", "proxies")}`}.
-          <Draining listeners={affected.draining} />
-        </p>
-      )}
-      {documents && !changed.length && <p>The generated Envoy resources stay the same, so this change affects no proxies.</p>}
-      <Impact of={preview} />
-    </>
   );
 }

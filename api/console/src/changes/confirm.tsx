@@ -2,12 +2,14 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { get, query, send } from "../client/api";
-import { Changes, Draining, Remarks } from "../components/diff";
+import { Draining } from "../components/diff";
 import { showFindings } from "../components/findings";
-import { Impact } from "./impact";
+import { type Origins, revisionOrigins } from "./origins";
+import { comparisonUrl, readComparison } from "./reads";
+import { ChangeSummary } from "./summary";
 import { useData } from "../client/live";
 import { Button, count, Panel, Trouble } from "../components/parts";
-import type { Changed, Diff, Rollout, RolloutList } from "../wire";
+import type { Changed, Rollout, RolloutList } from "../wire";
 
 export type Action = "promote" | "promote all" | "abort" | "undo";
 
@@ -16,6 +18,11 @@ const stepOf = (r: Rollout) => r.steps[r.step - 1]!;
 
 export function revisions(first: number, last: number): string {
   return first < last ? `revisions ${first} to ${last}` : `revision ${last}`;
+}
+
+/** Turns a step's selector into words: "region=eu,canary=true" is "region eu, canary=true". */
+export function placeOf(selector: string): string {
+  return selector.split(",").map((term) => term.trim().replace(/^(region|zone)=(?=[^=])/, "$1 ")).join(", ");
 }
 
 export function awaitsApproval(r: Rollout): boolean {
@@ -92,61 +99,52 @@ export function Confirmation({ base, action, now, close, done }: {
 type Confirm = (ready: boolean) => ComponentChildren;
 
 function Rollback({ base, action, r, reached, confirm }: { base: string; action: Action; r: Rollout; reached?: number; confirm: Confirm }) {
-  const [{ effect, error }, setPreview] = useState<{ effect?: Changed; error?: unknown }>({});
+  const [{ effect, origins, error }, setPreview] = useState<{ effect?: Changed; origins?: Origins; error?: unknown }>({});
+  const restoredBy = (effect: Changed) => effect.restored ?? r.site_check?.last_good ?? r.from;
   useEffect(() => {
     const preview = action === "undo" ? previewUndo(base, r) : send<Changed>("POST", base + "/rollout/abort?dry_run=true&content=true");
-    preview.then((effect) => setPreview({ effect }), (error) => setPreview({ error }));
+    preview
+      .then(async (effect) => setPreview({ effect, origins: await revisionOrigins(base, restoredBy(effect) + 1, r.to) }))
+      .catch((error) => setPreview({ error }));
   }, []);
-  const restored = effect?.restored ?? r.site_check?.last_good ?? r.from;
-  return (
+  const lead = effect && (
     <>
-      <Trouble error={error} />
-      <div role="status">
-        {effect && <>
-          <p>This restores <b>revision {restored}</b> and reverts <b>{revisions(restored + 1, r.to)}</b>. Endpoints and secrets are not rolled back.</p>
-          {effect.affected && effect.changed.length > 0 ? (
-            <p>
-              The rollback reaches {count(effect.affected.connected, "connected proxy", "connected proxies")} immediately.
-              {reached !== undefined && ` Revision ${r.to} has reached ${proxies(reached)} so far.`}
-              <Draining listeners={effect.affected.draining} />
-            </p>
-          ) : <p>The Envoy resources stay the same.</p>}
-        </>}
-      </div>
-      {effect?.warnings?.map((w) => <p class="trouble">{w.path && <code>{w.path}</code>} {w.detail}</p>)}
-      <Remarks notices={effect?.notices} />
-      {confirm(!!effect)}
-      {effect && <Impact of={effect} />}
-      {effect && <Changes changed={effect.changed} documents={effect.documents} />}
+      <p>This restores <b>revision {restoredBy(effect)}</b> and reverts <b>{revisions(restoredBy(effect) + 1, r.to)}</b>. Endpoints and secrets are not rolled back.</p>
+      {effect.affected && effect.changed.length > 0 ? (
+        <p>
+          The rollback reaches {count(effect.affected.connected, "connected proxy", "connected proxies")} immediately.
+          {reached !== undefined && ` Revision ${r.to} has reached ${proxies(reached)} so far.`}
+          <Draining listeners={effect.affected.draining} />
+        </p>
+      ) : <p>The Envoy resources stay the same.</p>}
     </>
   );
+  return <><Trouble error={error} /><ChangeSummary lead={lead} origins={origins} preview={effect} decision={confirm(!!effect)} /></>;
 }
 
 function Promotion({ base, r, full = false, confirm }: { base: string; r: Rollout; full?: boolean; confirm: Confirm }) {
-  const diff = useData<Diff>(`${base}/revisions/${r.to}/diff?content=true&from=${r.from}`, { once: true });
+  const diff = useData(comparisonUrl(base, r.from, r.to), { once: true, read: readComparison });
   const earlier = useData<RolloutList>(`${base}/rollouts`, { once: true });
   const all = r.steps.at(-1)!.proxies, next = r.steps[r.step];
   // After its first step, a rollout catches up with those that it has superseded.
   const overtaken = earlier.data?.items.filter((old) => old.superseded_by && old.from === r.from).map((old) => stepOf(old).proxies);
   const target = full ? all : Math.max(next?.proxies ?? 0, ...overtaken ?? []);
+  const share = target < all ? `${target} of ${proxies(all)}` : `all ${proxies(all)}`;
+  const added = r.steps.slice(r.step).filter((step, i) => i === 0 || step.proxies <= target);
+  const places = !full && added.every((step) => step.selector) && added.map((step) => placeOf(step.selector!)).join(" and ");
+  const lead = overtaken && (!next ? <p>All proxies already have revision {r.to}. Approval completes the rollout.</p> : (
+    <p>
+      Revision {r.to} is on {proxies(stepOf(r).proxies)}, and goes to <b>{places || share}</b> next.
+      {places && ` It is then on ${share}.`}
+      {!awaitsApproval(r) && " This skips the checks of the current step."}
+      {full && r.step + 1 < r.steps.length && ` It skips ${count(r.steps.length - r.step - 1, "later step")}, including any checks and approvals.`}
+    </p>
+  ));
   return (
     <>
-      <div class="row">
-        <div role="status">
-          {overtaken && (!next ? <p>All proxies already have revision {r.to}. Approval completes the rollout.</p> : (
-            <p>
-              Revision {r.to} is on {proxies(stepOf(r).proxies)}, and goes
-              to <b>{target < all ? `${target} of ${proxies(all)}` : `all ${proxies(all)}`}</b> next.
-              {!awaitsApproval(r) && " This skips the checks of the current step."}
-              {full && r.step + 1 < r.steps.length && ` It skips ${count(r.steps.length - r.step - 1, "later step")}, including any checks and approvals.`}
-            </p>
-          ))}
-        </div>
-        {confirm(!!diff.data && !!overtaken)}
-      </div>
       {r.state === "Paused" && !awaitsApproval(r) && <p class="trouble">The rollout {r.cause ? "has failed" : "is paused"}: {r.reason}</p>}
       <Trouble error={diff.error ?? earlier.error} />
-      {diff.data && <><small>Changes from revision {r.from} to {r.to}</small><Changes changed={diff.data.changed} documents={diff.data.documents} /></>}
+      <ChangeSummary lead={lead} {...diff.data} decision={confirm(!!diff.data && !!overtaken)} />
     </>
   );
 }
@@ -160,7 +158,7 @@ export function Approval({ base, r, operator, done }: { base: string; r: Rollout
   first.current ||= r.to;
   const known = reviewed || first.current;
   const approve = () => control(base, "promote", r).then(() => setError(undefined), setError).then(done);
-  const confirm = (ready: boolean) => operator && <Button kind="main" work={approve} disabled={!ready || known !== r.to}>Approve</Button>;
+  const confirm = (ready: boolean) => operator && <div class="actions"><Button kind="main" work={approve} disabled={!ready || known !== r.to}>Approve</Button></div>;
   return (
     <section class="card approval" aria-label="Approval">
       <h3>Step {r.step} is waiting for approval</h3>

@@ -1,35 +1,71 @@
-// The revisions of a fleet: what each changed, what two differ in, and the way back.
-import { mayChange, path, query, send } from "../client/api";
-import { allChanges, Changes, summary } from "../components/diff";
-import { showFindings } from "../components/findings";
+// The revisions of a fleet: what each changed, what became of it, and how to undo it.
+import { useEffect, useRef, useState } from "preact/hooks";
+import { mayChange, path, query } from "../client/api";
+import { summary } from "../components/diff";
 import { useData } from "../client/live";
-import { Ago, Button, Command, count, Pager, Trouble, usePages, withoutOverrides, word } from "../components/parts";
-import { go, link, parameters, setParameter } from "../client/route";
+import { Ago, Command, Pager, Trouble, usePages, withoutOverrides, word } from "../components/parts";
+import { link, parameters, setParameter } from "../client/route";
 import { Table } from "../components/table";
-import type { Changed, Diff, Fleet, RevisionList } from "../wire";
+import { Done } from "./done";
+import { outcomeOf, OutcomeView } from "./outcome";
+import { comparisonUrl, readComparison, readRevisions } from "./reads";
+import { RevertDialog, type Undoable } from "./revert";
+import { ChangeSummary } from "./summary";
+import type { ComponentChildren } from "preact";
+import type { Fleet, RolloutList } from "../wire";
 
 export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
   const base = path("tenants", tenant, "fleets", fleet.name);
   const pages = usePages("");
-  const { data, error } = useData<RevisionList>(query(base + "/revisions", { limit: 50, cursor: pages.cursor }), { fleet: fleet.name });
+  const { data, error } = useData(query(base + "/revisions", { limit: 50, cursor: pages.cursor }), { fleet: fleet.name, read: readRevisions });
+  const rollouts = useData<RolloutList>(base + "/rollouts?limit=50", { fleet: fleet.name });
+  const [undoing, setUndoing] = useState<Undoable>();
+  const [result, setResult] = useState("");
   const to = Number(parameters.value.get("to")), from = Number(parameters.value.get("from"));
   const here = link(tenant, "fleets", fleet.name, "history");
+  const loaded = rollouts.data || rollouts.error ? data : undefined; // without the rollouts, a failed revision may look like a target
+  const outcomes = new Map(loaded?.items.map((r) => [r.revision, outcomeOf(fleet, r, rollouts.data?.items.find((x) => x.to === r.revision))]));
+
+  const flags = `--fleet ${word(fleet.name)} --tenant ${word(tenant)}`;
+  const rollbackTo = (n: number): Undoable => ({ kind: "revision", name: String(n + 1), revert_to: n, revert: `ecpctl rollback --to ${n} ${flags}` });
+  const isTarget = (n: number) => n > 0 && n < fleet.revision && !outcomes.get(n)?.failed;
+  const revertButton = (n: number) => {
+    const repairsFailure = [...outcomes.values()].some((o) => o.failed && o.undoneBy === n); // its revert would bring the failure back
+    if (n < 2 || outcomes.get(n)?.gone || repairsFailure) return null;
+    const fallback = isTarget(n - 1) ? rollbackTo(n - 1) : undefined;
+    return offer(`Revert ${n}`, { ...fallback, kind: "revision", name: String(n), revert_only: `ecpctl revert ${n} ${flags}` });
+  };
+  const rollbackButton = (n: number) => isTarget(n) && offer(`Roll back to ${n}`, rollbackTo(n));
+  const offer = (text: string, change: Undoable) => <button type="button" aria-haspopup="dialog" onClick={() => setUndoing(change)}>{text}</button>;
+  const finish = (outcome: string) => {
+    setUndoing(undefined);
+    setResult(outcome);
+  };
+  const operator = mayChange(tenant, fleet.name);
   return (
-    <section aria-label="History">
-      {to > 0 && <Comparison key={`${from}-${to}`} tenant={tenant} fleet={fleet} from={from} to={to} />}
-      <Trouble error={error} />
-      {data && (
+    <section aria-label="History" class="history">
+      {result && <Done tenant={tenant} fleet={fleet.name} outcome={result} dismiss={() => setResult("")} />}
+      {undoing && <RevertDialog tenant={tenant} fleet={fleet.name} change={undoing} close={() => setUndoing(undefined)} done={finish} />}
+      {to > 0 && (
+        <Comparison tenant={tenant} fleet={fleet} from={from} to={to}>
+          {operator && loaded && <>{from === to - 1 && revertButton(to)}{rollbackButton(to)}</>}
+        </Comparison>
+      )}
+      <Trouble error={error ?? rollouts.error} />
+      {loaded && (
         <Table>
-          <thead><tr><th>Revision</th><th>When</th><th>By</th><th>Message</th><th>Changes</th><th>Action</th></tr></thead>
+          <thead><tr><th>Revision</th><th>Change</th><th>By</th><th>Outcome</th>{operator && <th>Actions</th>}</tr></thead>
           <tbody>
-            {data.items.map((r) => (
+            {loaded.items.map((r) => (
               <tr key={r.revision} class={r.revision === to ? "chosen" : ""}>
-                <td><a href={`${here}?from=${r.revision - 1}&to=${r.revision}`}>{r.revision}</a>{r.revision === fleet.stable && <small> stable</small>}</td>
-                <td><Ago at={r.at} /></td>
-                <td>{r.by}</td>
-                <td>{r.message ? withoutOverrides(r.message) : <small>–</small>}{r.rollback_of ? <small> (rollback to {r.rollback_of})</small> : null}{r.revert_of ? <small> (revert of {r.revert_of})</small> : null}</td>
-                <td>{summary(r)}</td>
-                <td>{r.revision !== fleet.revision && <a href={`${here}?from=${fleet.revision}&to=${r.revision}`}>roll back to {r.revision}</a>}</td>
+                <td><a href={`${here}?from=${r.revision - 1}&to=${r.revision}`} aria-label={`Revision ${r.revision}`}>{r.revision}</a>{r.revision === fleet.revision && <> <small class="tag">current</small></>}</td>
+                <td>
+                  {withoutOverrides(r.message)}{r.rollback_of ? <small> (rollback to {r.rollback_of})</small> : null}{r.revert_of ? <small> (revert of {r.revert_of})</small> : null}
+                  <div class="hint">{summary(r)}</div>
+                </td>
+                <td>{r.by}<div class="hint"><Ago at={r.at} /></div></td>
+                <td><OutcomeView outcome={outcomes.get(r.revision)!} /></td>
+                {operator && <td><div class="actions">{revertButton(r.revision)}{rollbackButton(r.revision)}</div></td>}
               </tr>
             ))}
           </tbody>
@@ -41,31 +77,25 @@ export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
   );
 }
 
-function Comparison({ tenant, fleet, from, to }: { tenant: string; fleet: Fleet; from: number; to: number }) {
-  const base = path("tenants", tenant, "fleets", fleet.name);
-  const { data, error } = useData<Diff>(query(`${base}/revisions/${to}/diff`, { content: true }) + `&from=${from}`, { once: true });
-  const back = async () => {
-    showFindings(await send<Changed>("POST", base + "/rollback", { to, expect_revision: fleet.revision, message: `roll back to revision ${to}` }));
-    go(link(tenant, "fleets", fleet.name));
-  };
+/** children are the buttons that undo a change. */
+function Comparison({ tenant, fleet, from, to, children }: { tenant: string; fleet: Fleet; from: number; to: number; children: ComponentChildren }) {
+  const { data, error } = useData(comparisonUrl(path("tenants", tenant, "fleets", fleet.name), from, to), { once: true, read: readComparison });
+  const heading = useRef<HTMLHeadingElement>(null);
+  useEffect(() => { // the link that has opened it can be far below
+    if (!heading.current?.contains(document.activeElement)) heading.current?.focus();
+  }, [from, to]);
   const number = (name: string, value: number) => (
     <input type="number" min={name === "to" ? 1 : 0} max={fleet.revision} value={value} aria-label={name} onChange={(e) => setParameter(name, e.currentTarget.value || "0")} />
   );
   return (
     <div class="card">
       <div class="row">
-        <h2>From revision {number("from", from)} to {number("to", to)}</h2>
-        {data && <small>{data.documents && count(data.documents.length, "document") + ", "}{count(data.changed.length, "resource")}</small>}
-        {data?.documents && <a href={query(link(tenant, "fleets", fleet.name, "documents"), { revision: to })}>Documents at revision {to}</a>}
+        <h2 ref={heading} tabIndex={-1}>From revision {number("from", from)} to {number("to", to)}</h2>
+        {data?.preview.documents && <a href={query(link(tenant, "fleets", fleet.name, "documents"), { revision: to })}>Documents at revision {to}</a>}
+        <div class="actions">{children}</div>
       </div>
       <Trouble error={error} />
-      {data && <Changes changed={data.changed} documents={data.documents} />}
-      {from === fleet.revision && to !== from && mayChange(tenant, fleet.name) && data && allChanges(data).length > 0 && (
-        <>
-          <div class="actions"><Button kind="main" work={back}>Roll back to revision {to}</Button></div>
-          <Command text={`ecpctl rollback --fleet ${word(fleet.name)} --to ${to} --wait`} />
-        </>
-      )}
+      {data && <ChangeSummary key={`${from}-${to}`} {...data} />}
     </div>
   );
 }

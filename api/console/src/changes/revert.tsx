@@ -1,32 +1,42 @@
-// Reverts the last change before a site's failure, as its command would, after a preview.
+// Reverts or rolls back a change, as its command would, after a preview.
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { get, mayChange, path, Problem, query, send } from "../client/api";
-import { passable, Reach } from "./change";
+import { passable } from "./change";
 import { revisions } from "./confirm";
-import { allChanges, Changes, Remarks } from "../components/diff";
+import { getIfKept, type Origins, revisionOrigins, versionOrigins } from "./origins";
+import { ChangeSummary, type Preview, Reach } from "./summary";
+import { allChanges } from "../components/diff";
 import { useProbedWrite } from "../components/findings";
 import { useDryRun } from "../components/form";
 import { useData } from "../client/live";
 import { Button, Command, count, few, Panel, TimeLeft, Trouble } from "../components/parts";
+import { Uses } from "../components/uses";
 import { link } from "../client/route";
 import type { Changed, Endpoints, EndpointsWritten, FieldError, PastEndpoints, PastSecretList, Secret, SecretWritten, SiteHistoryEntry } from "../wire";
 
-interface Target { tenant: string; fleet: string; change: SiteHistoryEntry }
+/** A change with the commands that undo it. It has at least one of them. */
+export type Undoable = Pick<SiteHistoryEntry, "kind" | "name" | "revert" | "revert_to" | "revert_only" | "later_revisions">;
+
+interface Target { tenant: string; fleet: string; change: Undoable }
 
 /** The effect of a write, and the write itself, which fails if the previewed state has changed. */
 interface Plan {
-  effect: ComponentChildren;
+  lead: ComponentChildren;
+  origins?: Origins;
+  preview?: Preview;
+  /** What the preview does not show. */
+  details?: ComponentChildren;
   /** Absent if there is nothing to change. */
   write?: (probe: string) => Promise<{ outcome: string; notices?: FieldError[] }>;
 }
 
-/** Returns the revision or version that the change's rollback command restores. Only the command names it. */
-function restored(change: SiteHistoryEntry): number {
-  return Number(/ --to (\d+) --tenant \S+$/.exec(change.revert ?? "")?.[1]);
+/** Returns the revision or version that the change's rollback restores, or 0 if an older node does not say. */
+function restored(change: Undoable): number {
+  return change.revert_to ?? (change.kind === "revision" ? Number(change.name) - 1 : 0);
 }
 
-function action(change: SiteHistoryEntry): string {
+function action(change: Undoable): string {
   if (change.revert_only) return `Revert revision ${change.name}`;
   if (change.kind === "revision") return `Roll back to revision ${restored(change)}`;
   return `Roll back to version ${restored(change)}`;
@@ -48,7 +58,8 @@ export function RevertOffer({ open, ...target }: Target & { open: () => void }) 
     <>
       {later > 0 && <p>It can be reverted only together with {count(later, "later revision")}.</p>}
       <div class="row">
-        {allowed ? <button type="button" class="main" aria-haspopup="dialog" onClick={open}>{action(change)}…</button> : <p>An operator can revert it:</p>}
+        {!allowed && <p>An operator can revert it:</p>}
+        {allowed && restored(change) > 0 && <button type="button" class="main" aria-haspopup="dialog" onClick={open}>{action(change)}…</button>}
         <Command text={change.revert_only ?? change.revert} />
       </div>
     </>
@@ -58,18 +69,19 @@ export function RevertOffer({ open, ...target }: Target & { open: () => void }) 
 async function planRevision({ tenant, fleet, change }: Target, force: boolean): Promise<Plan> {
   const revision = Number(change.name);
   const alone = !!change.revert_only;
-  const url = path("tenants", tenant, "fleets", fleet, alone ? "revert" : "rollback");
-  const body = alone ? { revision } : { to: restored(change) };
+  const base = path("tenants", tenant, "fleets", fleet);
+  const url = base + (alone ? "/revert" : "/rollback");
+  const body = alone ? { revision } : { to: restored(change), message: `roll back to revision ${restored(change)}` };
   const preview = await send<Changed>("POST", query(url, { dry_run: true, content: true, force }), body);
-  if (!allChanges(preview).length) return { effect: <p>There is nothing to revert: the fleet no longer has this change.</p> };
+  if (!allChanges(preview).length) return { lead: <p>{alone ? "There is nothing to revert: the fleet no longer has this change." : "There is nothing to roll back: the fleet already has this configuration."}</p> };
   return {
-    effect: (
+    preview,
+    origins: await revisionOrigins(base, revision, alone ? revision : preview.revision),
+    lead: (
       <>
         {alone ? <p>This undoes only <b>revision {revision}</b>, and keeps all other changes.</p>
           : <p>This restores <b>revision {restored(change)}</b> and reverts <b>{revisions(revision, preview.revision)}</b>, for all sites of the fleet.</p>}
-        <Reach changed={preview} />
-        <Remarks warnings={preview.warnings} notices={preview.notices} />
-        <Changes changed={preview.changed} documents={preview.documents} />
+        <Reach of={preview} />
       </>
     ),
     write: async (probe) => {
@@ -80,47 +92,44 @@ async function planRevision({ tenant, fleet, change }: Target, force: boolean): 
   };
 }
 
-/** Plans the rollback of endpoints or a secret. difference compares the two versions. */
-async function planVersion(base: string, change: SiteHistoryEntry, version: string | undefined, difference: ComponentChildren): Promise<Plan> {
+/** Plans the rollback of endpoints or a secret. */
+async function planVersion(base: string, change: Undoable, version: string | undefined): Promise<Plan> {
   const to = restored(change);
   const write = (dry_run: boolean) => send<EndpointsWritten | SecretWritten>("POST", query(base + "/rollback", { dry_run }), { to, expect_version: version });
   const preview = await write(true);
   return {
-    effect: (
-      <>
-        <p>This restores <b>version {to}</b> of {change.kind} <b>{change.name}</b>, immediately and in every fleet that uses it.</p>
-        <Remarks warnings={preview.warnings} notices={preview.notices} />
-        {difference}
-      </>
-    ),
+    lead: <p>This restores <b>version {to}</b> of {change.kind} <b>{change.name}</b>, immediately and in every fleet that uses it.</p>,
+    origins: await versionOrigins(base, to),
+    preview: { warnings: preview.warnings, notices: preview.notices, sitesUnknown: true },
     write: () => write(false).then(({ notices }) => ({ notices, outcome: `Version ${to} of ${change.kind} ${change.name} is restored.` })),
   };
 }
 
 async function planEndpoints({ tenant, change }: Target): Promise<Plan> {
   const base = path("tenants", tenant, "endpoints", change.name);
-  const now = await get<Endpoints>(base).catch((e) => {
-    if (e instanceof Problem && e.status === 404) return undefined; // the change was their deletion
-    throw e;
-  });
+  const now = await getIfKept<Endpoints>(base); // the change may have been their deletion
   const past = await get<PastEndpoints>(`${base}/history?n=${restored(change)}`);
-  if (JSON.stringify(now?.resource) === JSON.stringify(past.resource)) return { effect: <p>There is nothing to roll back: the service already has these endpoints.</p> };
-  const difference = <Changes changed={[{ op: now ? "updated" : "added", type: "endpoints", name: change.name, before: now?.resource, after: past.resource }]} />;
-  return planVersion(base, change, now?.version, difference);
+  if (JSON.stringify(now?.resource) === JSON.stringify(past.resource)) return { lead: <p>There is nothing to roll back: the service already has these endpoints.</p> };
+  const plan = await planVersion(base, change, now?.version);
+  return {
+    ...plan,
+    preview: { ...plan.preview, changed: [{ op: now ? "updated" : "added", type: "endpoints", name: change.name, before: now?.resource, after: past.resource }] },
+    details: <dl class="facts"><dt>Used by</dt><dd><Uses tenant={tenant} of={{ endpoints: change.name }} /></dd></dl>,
+  };
 }
 
 async function planSecret({ tenant, change }: Target): Promise<Plan> {
   const base = path("tenants", tenant, "secrets", change.name);
   const now = await get<Secret>(base);
   const past = (await get<PastSecretList>(base + "/history")).items.find((p) => p.n === restored(change));
-  const describe = (s: Pick<Secret, "certificates" | "fleets" | "by">) => (
+  const describe = (s: Pick<Secret, "certificates" | "fleets">) => (
     <dd>
       {s.certificates.slice(0, 1).map((c) => <div>{few(c.dns_names ?? [c.subject])}, <TimeLeft until={c.not_after} /></div>)}
-      <small>written by {s.by}, for {s.fleets?.join(", ") ?? "all fleets"}</small>
+      <small>for {s.fleets?.join(", ") ?? "all fleets"}</small>
     </dd>
   );
-  const difference = past && <dl class="facts"><dt>Now</dt>{describe(now)}<dt>Version {past.n}</dt>{describe(past)}</dl>;
-  return planVersion(base, change, now.version, difference);
+  const details = past && <dl class="facts"><dt>Now</dt>{describe(now)}<dt>Version {past.n}</dt>{describe(past)}</dl>;
+  return { ...await planVersion(base, change, now.version), details };
 }
 
 /** A dialog about the change as it was when the dialog opened. done gets a sentence about the result. */
@@ -150,18 +159,24 @@ export function RevertDialog({ close, done, ...opened }: Target & { close: () =>
     setConflicts(0);
     setForce(false);
   };
+  const decision = (
+    <>
+      <div class="actions">
+        <Button kind="main" work={apply} disabled={!plan?.write}>{action(change)}</Button>
+        {code === "revert_conflict" && change.revert && <button type="button" onClick={previewRollback}>Preview a rollback to revision {restored(change)}</button>}
+      </div>
+      {question}
+    </>
+  );
   return (
     <Panel title={action(change) + "?"} dismiss="Cancel" close={close}>
       {conflicts > 0 && !error && <Trouble error="Nothing was changed, because someone else made a change after the preview. Review it again." />}
       <Trouble error={error} />
       {(force || passable.includes(code)) && <label><input type="checkbox" checked={force} onChange={() => setForce(!force)} /> Force this change</label>}
       {code === "has_source" && <p><a href={`${link(target.tenant, "services", change.name)}?back=${restored(change)}`}>Combine this version with the discovered endpoints</a></p>}
-      <div class="actions">
-        <Button kind="main" work={apply} disabled={!plan?.write}>{action(change)}</Button>
-        {code === "revert_conflict" && <button type="button" onClick={previewRollback}>Preview a rollback to revision {restored(change)}</button>}
-      </div>
-      {question}
-      {plan ? plan.effect : !error && <p class="hint" role="status">Loading the preview…</p>}
+      <ChangeSummary lead={plan?.lead ?? (!error && <p class="hint">Loading the preview…</p>)} origins={plan?.origins} preview={plan?.preview} decision={decision}>
+        {plan?.details}
+      </ChangeSummary>
       <Command text={command} />
     </Panel>
   );

@@ -1,7 +1,7 @@
 // How a change spreads over a fleet: its steps, their checks, and what people can do about it.
 import { useRef, useState } from "preact/hooks";
 import { mayChange, path, send } from "../client/api";
-import { type Action, Approval, awaitsApproval, Confirmation, revisions } from "./confirm";
+import { type Action, Approval, awaitsApproval, Confirmation, placeOf, revisions } from "./confirm";
 import { showFindings } from "../components/findings";
 import { useData } from "../client/live";
 import { link } from "../client/route";
@@ -26,7 +26,7 @@ export function RolloutPanel({ tenant, fleet }: { tenant: string; fleet: Fleet }
   const heading = useRef<HTMLHeadingElement>(null);
   if (error?.code === "no_rollout") return null;
   if (!r) return <Trouble error={error} />;
-  const act = (what: string) => async () => { showFindings(await send<Changed>("POST", `${base}/rollout/${what}`)); reload(); };
+  const act = (what: string) => async () => { showFindings(await send<Changed>("POST", `${base}/rollout/${what}`)); done(); };
   const ask = (action: Action, text: string, kind = "") => (
     <button type="button" class={kind} aria-haspopup="dialog" onClick={() => setAsked(action)}>{text}</button>
   );
@@ -47,13 +47,13 @@ export function RolloutPanel({ tenant, fleet }: { tenant: string; fleet: Fleet }
       <div class="row">
         <h2 ref={heading} tabIndex={-1}>Revision {r.to}{r.from > 0 && <small> (previous: {r.from})</small>}</h2>
         {r.state === "Progressing" && r.spread && <Badge state={r.state}>not yet stable</Badge>}
-        <small>by {r.by}, <Ago at={r.started} /></small>
+        {!approval && <small>by {r.by}, <Ago at={r.started} /></small>}
       </div>
       {reason && !approval && <p class={r.state === "Degraded" ? "trouble" : ""}>{reason}</p>}
       <Failure tenant={tenant} fleet={fleet} r={r} />
-      <Sites fleet={fleet} r={r} />
-      {r.state !== "Healthy" && <ol class="steps">{r.steps.map((s, i) => <StepView key={i} step={s} reason={r.reason} number={i + 1} now={r.step} last={i + 1 === r.steps.length} done={!!r.spread} />)}</ol>}
       <Approval key={r.from} base={base} r={r} operator={operator} done={done} />
+      <Sites fleet={fleet} r={r} />
+      {r.state !== "Healthy" && <ol class="steps">{r.steps.map((s, i) => <StepView key={i} step={s} reason={r.reason} number={i + 1} now={r.step} last={i + 1 === r.steps.length} done={!!r.spread} waits={approval} />)}</ol>}
       {operator && <div class="actions">
         {spreading && r.state === "Paused" && !approval && <Button kind="main" work={act("resume")}>Resume</Button>}
         {spreading && r.state === "Progressing" && <Button work={act("pause")}>Pause</Button>}
@@ -108,16 +108,21 @@ function Sites({ fleet, r }: { fleet: Fleet; r: Rollout }) {
   );
 }
 
-function StepView({ step, reason, number, now, last, done }: { step: RolloutStep; reason?: string; number: number; now: number; last: boolean; done: boolean }) {
+function StepView({ step, reason, number, now, last, done, waits }: { step: RolloutStep; reason?: string; number: number; now: number; last: boolean; done: boolean; waits: boolean }) {
   const passed = done || number < now;
   const current = !done && number === now;
+  // The gate of an approval only says that the step has asked for one: it stays inconclusive afterwards.
+  const checks = step.gates.filter((g) => g.name !== "approval"), asked = checks.length < step.gates.length;
   return (
     <li class={passed ? "passed" : current ? "current" : ""} aria-current={current ? "step" : undefined}>
-      <b>{passed && <span aria-label="done">✓ </span>}Step {number}</b>
+      <b>{passed && <span aria-label="done">✓ </span>}Step {number}{step.selector && `: ${placeOf(step.selector)}`}</b>
       <span> {step.proxies ? `${step.synced} of ${count(step.proxies, "proxy", "proxies")}` : last ? "all proxies" : "no proxy connected"} </span>
       {step.rejected > 0 && <Badge state="rejected">{step.rejected} rejected</Badge>}
       {(passed || current) && <progress max={step.proxies || 1} value={passed ? step.proxies || 1 : step.synced} aria-label={`Step ${number}`} />}
-      {step.gates.length > 0 && <ul>{step.gates.map((g) => <GateView key={g.name} gate={g} known={reason} />)}</ul>}
+      {checks.length > 0 && <ul>{checks.map((g) => <GateView key={g.name} gate={g} known={reason} />)}</ul>}
+      {passed && asked && <div><Badge state="Successful">approved</Badge></div>}
+      {current && waits && <div><Badge state="Paused">waiting for approval</Badge></div>}
+      {!(passed && asked) && !(current && waits) && (step.approval || asked) && <div class="hint">{passed ? "did not wait for approval" : "needs approval"}</div>}
     </li>
   );
 }

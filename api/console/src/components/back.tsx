@@ -1,8 +1,10 @@
 // Takes endpoints or a secret back to an earlier content.
 import type { ComponentChildren } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { get, query, send } from "../client/api";
-import { Remarks } from "./diff";
+import { type Origins, versionOrigins } from "../changes/origins";
+import { ChangeSummary } from "../changes/summary";
+import { focusHeading } from "../shell/focus";
 import { showFindings } from "./findings";
 import { Button, few, Trouble } from "./parts";
 import { setParameter } from "../client/route";
@@ -10,7 +12,7 @@ import type { EndpointsWritten, PastEndpoints, SecretWritten } from "../wire";
 
 type Written = EndpointsWritten | SecretWritten;
 
-interface Trial { written?: Written; error?: unknown }
+interface Trial { written?: Written; origins?: Origins; error?: unknown }
 
 /** Asks before anything is written, and shows what the API warns of. */
 export function GoBack({ base, to, sources = [], done, children }: {
@@ -31,19 +33,30 @@ export function GoBack({ base, to, sources = [], done, children }: {
     let wanted = true;
     const settle = (result: Trial) => { if (wanted) setTrial(result); };
     setTrial({});
-    write(true).then((written) => settle({ written }), (error) => settle({ error }));
+    Promise.all([write(true), versionOrigins(base, to)]).then(([written, origins]) => settle({ written, origins }), (error) => settle({ error }));
     return () => { wanted = false; };
   }, [base, to, followed, part]);
-  const close = () => setParameter("back", "");
+  const heading = useRef<HTMLHeadingElement>(null);
+  useEffect(() => heading.current?.focus(), [to]); // the link that has opened it can be far below
+  const close = () => {
+    focusHeading();
+    setParameter("back", "");
+  };
   const back = async () => {
     showFindings(await write(false));
     done();
     close();
   };
+  const decision = (
+    <div class="actions">
+      <Button kind="main" work={back} disabled={!trial.written}>Roll back to version {to}</Button>
+      <button type="button" onClick={close}>Cancel</button>
+    </div>
+  );
+  const { warnings, notices } = trial.written ?? {};
   return (
     <section class="card" aria-label="Roll back">
-      <h2>Roll back to version {to}?</h2>
-      <p>The rollback reaches all affected proxies immediately.</p>
+      <h2 ref={heading} tabIndex={-1}>Roll back to version {to}?</h2>
       {followed && (
         <label>
           This service gets its endpoints from {few(sources)}. Use the restored endpoints <select value={part} onChange={(e) => setPart(e.currentTarget.value)}>
@@ -53,13 +66,9 @@ export function GoBack({ base, to, sources = [], done, children }: {
         </label>
       )}
       <Trouble error={trial.error} />
-      {trial.written?.warnings?.map((w) => <p class="trouble" key={w.detail}>{w.detail}</p>)}
-      <Remarks notices={trial.written?.notices} />
-      {children}
-      <div class="actions">
-        <Button kind="main" work={back} disabled={!trial.written}>Roll back to version {to}</Button>
-        <button type="button" onClick={close}>Cancel</button>
-      </div>
+      <ChangeSummary lead={<p>The rollback reaches all affected proxies immediately.</p>} origins={trial.origins} preview={{ warnings, notices }} decision={decision}>
+        {children}
+      </ChangeSummary>
     </section>
   );
 }

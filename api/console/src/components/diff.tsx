@@ -1,6 +1,7 @@
 // What differs between two resources, line by line.
 import { useMemo, useState } from "preact/hooks";
 import { isGenerated } from "../fleets/document";
+import { endpointsOf } from "../services/assignment";
 import { compare, type Line } from "./compare";
 import { Badge, count, few } from "./parts";
 import type { Change, Diff, FieldError } from "../wire";
@@ -20,22 +21,29 @@ export function summary(differences: Partial<Differences>): string {
   return written.length ? few(written.map((c) => (c.type === "document" ? `${c.op} ${c.name}` : `${c.op} ${c.type} ${c.name}`))) : "";
 }
 
-/** Shows the diff of each change, documents first. The resources generated from them are collapsed. */
-export function Changes({ changed, documents }: Differences) {
+/** Shows the diff of each change, documents first. The resources generated from them are collapsed, and so is each diff if folded is set. */
+export function Changes({ changed, documents, folded = false }: Differences & { folded?: boolean }) {
   const [open, setOpen] = useState(false);
+  const [expanded, setExpanded] = useState(!folded);
   const generated = documents?.length ? changed.filter(isGenerated) : [];
   const written = documents?.length ? [...documents, ...changed.filter((c) => !isGenerated(c))] : changed;
   if (!written.length) return <p>No differences.</p>;
   return (
-    <>
-      <ChangeList changes={written} />
+    <div class={folded ? "changes folded" : "changes"}>
+      {folded && (
+        <div class="row">
+          <p class="caption">YAML</p>
+          <button type="button" aria-expanded={expanded} onClick={() => setExpanded(!expanded)}>{expanded ? "Hide" : "Show"} YAML</button>
+        </div>
+      )}
+      <ChangeList changes={written} expanded={expanded} />
       {generated.length > 0 && (
         <details open={open} onToggle={(e) => setOpen(e.currentTarget.open)}>
           <summary>{count(generated.length, "generated Envoy resource")}</summary>
-          {open && <ChangeList changes={generated} />}
+          {open && <ChangeList changes={generated} expanded />}
         </details>
       )}
-    </>
+    </div>
   );
 }
 
@@ -53,28 +61,40 @@ export function Remarks({ warnings = [], notices = [] }: { warnings?: FieldError
   return <>{list("Warning", "absent", warnings)}{list("Note", "", notices)}</>;
 }
 
-function ChangeList({ changes }: { changes: Change[] }) {
+function ChangeList({ changes, expanded }: { changes: Change[]; expanded: boolean }) {
   const [shown, setShown] = useState(20);
   return (
-    <div class="changes">
-      {changes.slice(0, shown).map((c) => <OneChange key={c.type + "/" + c.name} change={c} />)}
+    <>
+      {changes.slice(0, shown).map((c) => <OneChange key={`${c.type}/${c.name} ${expanded}`} change={c} expanded={expanded} />)}
       {changes.length > shown && (
         <button type="button" onClick={() => setShown(shown + 100)}>Show more ({count(changes.length, "change")} in total)</button>
       )}
-    </div>
+    </>
   );
 }
 
-function OneChange({ change }: { change: Change }) {
+function OneChange({ change, expanded }: { change: Change; expanded: boolean }) {
+  const [open, setOpen] = useState(expanded);
   const text = (value: unknown) => (value === undefined ? [] : toYAML(value).trimEnd().split("\n"));
-  const lines = useMemo(() => compare(text(change.before), text(change.after)), [change]);
+  const lines = useMemo(() => open && compare(text(change.before), text(change.after)), [change, open]);
   if (change.omitted) return <p>{change.op} {change.type} <b>{change.name}</b>: too large to display</p>;
   return (
-    <details open>
-      <summary><span class={`op ${change.op}`}>{change.op}</span> {change.type} <b>{change.name}</b></summary>
-      <Lines lines={lines} />
+    <details open={open} onToggle={(e) => setOpen(e.currentTarget.open)}>
+      <summary><span class={`op ${change.op}`}>{change.op}</span> {change.type} <b>{change.name}</b>{change.type === "endpoints" && addresses(change)}</summary>
+      {lines && <Lines lines={lines} />}
     </details>
   );
+}
+
+/** Names the addresses that a change of endpoints adds and removes. */
+function addresses({ before, after }: Change): string {
+  const of = (resource: unknown) => new Set(resource ? endpointsOf(resource).map((e) => e.address) : []);
+  const only = (verb: string, these: Set<string>, others: Set<string>) => {
+    const found = [...these].filter((address) => !others.has(address));
+    return found.length ? [`${verb} ${few(found)}`] : [];
+  };
+  const parts = [...only("adds", of(after), of(before)), ...only("removes", of(before), of(after))];
+  return parts.length ? ": " + parts.join("; ") : "";
 }
 
 function Lines({ lines }: { lines: Line[] }) {
@@ -84,5 +104,5 @@ function Lines({ lines }: { lines: Line[] }) {
     if (near.has(i)) return [<span key={i} class={{ "+": "plus", "-": "minus", " ": "" }[l.sign]}>{l.sign} {l.text + "\n"}</span>];
     return near.has(i - 1) || i === 0 ? [<span key={i} class="gap">{"  …\n"}</span>] : [];
   });
-  return <pre class="diff" tabIndex={0}>{rows}</pre>;
+  return <pre class="diff">{rows}</pre>;
 }

@@ -13,6 +13,9 @@ import { toYAML } from "../components/yaml";
 // So many resources beside each other are shown open.
 const fewSiblings = 3;
 
+/** The cluster of the control plane itself. Each proxy's bootstrap defines it, so no fleet has it. */
+const controlPlaneCluster = "envoy_control_plane";
+
 interface Place { tenant: string; fleet: string; hasDocuments: boolean }
 interface Reference { type: string; name: string }
 
@@ -59,12 +62,12 @@ function Node({ place, resource, open }: { place: Place; resource: Resource; ope
           <>
             <div class="actions">
               {["yaml", "json"].map((form) => (
-                <button key={form} type="button" class="quiet" aria-pressed={text === form} onClick={() => setText(text === form ? "" : form)}>{form}</button>
+                <button key={form} type="button" aria-pressed={text === form} onClick={() => setText(text === form ? "" : form)}>{form.toUpperCase()}</button>
               ))}
-              {!staged && <a class="button quiet" href={link(place.tenant, "services", resource.name)}>history</a>}
-              {generated && <a class="button quiet" href={link(place.tenant, "fleets", place.fleet, "documents")}>see documents</a>}
-              {staged && !generated && mayChange(place.tenant, place.fleet) && ["edit", "remove"].map((what) => (
-                <a key={what} class="button quiet" href={`${link(place.tenant, "fleets", place.fleet, "change")}?${what}=${encodeURIComponent(resource.type + "/" + resource.name)}`}>{what}</a>
+              {!staged && <a class="button" href={link(place.tenant, "services", resource.name)}>History</a>}
+              {generated && <a class="button" href={link(place.tenant, "fleets", place.fleet, "documents")}>See documents</a>}
+              {staged && !generated && mayChange(place.tenant, place.fleet) && [["edit", "Edit"], ["remove", "Remove"]].map(([what, title]) => (
+                <a key={what} class="button" href={`${link(place.tenant, "fleets", place.fleet, "change")}?${what}=${encodeURIComponent(resource.type + "/" + resource.name)}`}>{title}</a>
               ))}
             </div>
             {text && <pre tabIndex={0}>{text === "yaml" ? toYAML(resource.resource) : JSON.stringify(resource.resource, null, 2)}</pre>}
@@ -91,6 +94,7 @@ function Linked({ place, to, open }: { place: Place; to: Reference; open: boolea
   const url = to.type === "endpoints" ? path("tenants", place.tenant, "endpoints", to.name)
     : path("tenants", place.tenant, "fleets", place.fleet, "resources", to.type, to.name);
   const { data, error } = useData<Resource>(url, { fleet: place.fleet });
+  if (error?.status === 404 && to.type === "cluster") return <li>cluster <b>{to.name}</b> <Badge state="absent">does not exist</Badge> <small>unless the proxies' bootstrap defines it</small></li>;
   if (error?.status === 404) return <li>{to.type} <b>{to.name}</b> <Badge state="absent">does not exist</Badge></li>;
   if (!data) return <li>{to.type} <b>{to.name}</b><Trouble error={error} /></li>;
   return <Node place={place} resource={{ ...data, ...to }} open={open} />;
@@ -109,6 +113,7 @@ function references({ type, name, resource }: Resource): Reference[] {
   const walk = (value: unknown) => {
     if (!value || typeof value !== "object") return;
     for (const [key, member] of Object.entries(value)) {
+      if (key === "cluster_name" && member === controlPlaneCluster) continue;
       if (key === "route_config_name") add("route", member);
       else if (key === "cluster" || key === "cluster_name") add("cluster", member);
       else if (key === "weighted_clusters") for (const c of (member as { clusters?: { name?: string }[] }).clusters ?? []) add("cluster", c.name);

@@ -30,7 +30,7 @@ export function ServicePage({ tenant, name }: { tenant: string; name: string }) 
   const deleted = error?.status === 404 && past.length > 0;
   const back = parameters.value.get("back"), from = parameters.value.get("from"), to = parameters.value.get("to");
   const replaced = found.length ? undefined : now; // an earlier content never takes the place of what sources find
-  const compare = (a: string, b: string, now?: Endpoints) => <Difference base={base} name={name} now={now} from={a} to={b} />;
+  const compare = (a: string, b: string, now?: Endpoints, folded = false) => <Difference base={base} name={name} now={now} from={a} to={b} folded={folded} />;
   return (
     <main>
       <div class="row"><h1>{name}</h1>{deleted && <Badge state="absent">deleted</Badge>}</div>
@@ -50,7 +50,7 @@ export function ServicePage({ tenant, name }: { tenant: string; name: string }) 
           )}
         </dl>
       )}
-      {back && <GoBack base={base} to={Number(back)} sources={found} done={() => { reload(); reloadPast(); }}>{compare(present, back, replaced)}</GoBack>}
+      {back && <GoBack base={base} to={Number(back)} sources={found} done={() => { reload(); reloadPast(); }}>{compare(present, back, replaced, true)}</GoBack>}
       {now?.unhealthy_hosts?.map((h) => (
         <p class="detail"><code>{h.address}</code> in fleet {h.fleet}, cluster {backendName(h.cluster)}: <Unhealthy tenant={tenant} report={h} /></p>
       ))}
@@ -123,7 +123,7 @@ function Choice({ name, value, past }: { name: string; value: string; past: Past
 }
 
 /** What differs between two contents, each by its number. */
-function Difference({ base, name, now, from, to }: { base: string; name: string; now?: Endpoints; from: string; to: string }) {
+function Difference({ base, name, now, from, to, folded }: { base: string; name: string; now?: Endpoints; from: string; to: string; folded: boolean }) {
   const url = (n: string) => (n === present ? "" : `${base}/history?n=${encodeURIComponent(n)}`);
   const a = useData<PastEndpoints>(url(from), { once: true }), b = useData<PastEndpoints>(url(to), { once: true });
   const before = from === present ? now?.resource : a.data?.resource, after = to === present ? now?.resource : b.data?.resource;
@@ -131,5 +131,5 @@ function Difference({ base, name, now, from, to }: { base: string; name: string;
   if (from !== present && !a.data || to !== present && !b.data) return null;
   const same = JSON.stringify(before) === JSON.stringify(after);
   const op = before === undefined ? "added" : after === undefined ? "removed" : "updated";
-  return <Changes changed={same ? [] : [{ op, type: "endpoints", name, before, after }]} />;
+  return <Changes changed={same ? [] : [{ op, type: "endpoints", name, before, after }]} folded={folded} />;
 }

@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { mayChange, path, Problem } from "../client/api";
 import { siteControls } from "./controls";
-import { allChanges, Changes } from "../components/diff";
+import { allChanges } from "../components/diff";
 import { draftOf, hasBackend, isPortOnly, patchOf, type Draft } from "./draft";
 import { showFindings, useProbedWrite } from "../components/findings";
 import { Field, useDraft, useSubmit } from "../components/form";
@@ -117,9 +117,8 @@ function SiteForm({ tenant, initial, fleets }: { tenant: string; initial: Draft;
           {allMarked ? <p>{correction}</p> : <Trouble error={refusal} />}
           {override}
           {replaces && <p><Badge state="absent">Warning</Badge> Fleet {fleet} already has this site, so this changes it.</p>}
-          {result && <Effect of={result} />}
           <Field label="Message (optional)">{(control) => <input {...control} value={message} placeholder="reason" onInput={(e) => setMessage(e.currentTarget.value)} />}</Field>
-          {result?.change && <Changes changed={result.change.changed} documents={result.change.documents} />}
+          {result && <Effect of={result} message={message} />}
         </section>
       </div>
       <div class="card apply">
@@ -154,9 +153,7 @@ function Deletion({ tenant, fleet, host }: { tenant: string; fleet: string; host
       <p>The proxies of fleet {fleet} stop serving this site.</p>
       <Trouble error={error} />
       {override}
-      {result && <Effect of={result} />}
-      <div class="actions"><Button kind="danger" disabled={!result} work={remove}>Delete</Button></div>
-      {result?.change && <Changes changed={result.change.changed} documents={result.change.documents} />}
+      <Effect of={result} decision={<div class="actions"><Button kind="danger" disabled={!result} work={remove}>Delete</Button></div>} />
       <Command text={`ecpctl expose ${word(host)} --delete --fleet ${word(fleet)}`} />
     </>
   );

@@ -41,9 +41,7 @@ export function MaintenanceDialog({ tenant, fleet, host, action, close }: {
         )}
         <Trouble error={refusal ?? error} />
         {override}
-        <div class="actions"><button class="main" disabled={busy || !result}>{starts ? "Start" : "End"}</button></div>
-        {probed.question}
-        {result && <Effect of={result} />}
+        <Effect of={result} decision={<><div class="actions"><button class="main" disabled={busy || !result}>{starts ? "Start" : "End"}</button></div>{probed.question}</>} />
         <Command text={`ecpctl expose ${word(host)} ${starts ? "--maintenance page.html" : "--without maintenance"} --fleet ${word(fleet)}`} />
       </form>
     </Panel>

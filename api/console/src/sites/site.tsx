@@ -7,6 +7,7 @@ import { useData } from "../client/live";
 import { MaintenanceDialog } from "./maintenance";
 import { Badge, Command, count, Trouble, useTitle, word } from "../components/parts";
 import { RecentRequests } from "./requests";
+import { Done } from "../changes/done";
 import { RevertDialog, RevertOffer } from "../changes/revert";
 import { link } from "../client/route";
 import { Routes } from "../routes/routes";
@@ -59,14 +60,7 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
       )}
       {dialog && <MaintenanceDialog tenant={tenant} fleet={name} host={main} action={dialog} close={() => { setDialog(undefined); reload(); }} />}
       {reverting && <RevertDialog tenant={tenant} fleet={name} change={reverting} close={() => setReverting(undefined)} done={finishRevert} />}
-      {reverted && (
-        <div class="card note" role="status">
-          <div class="row">
-            <p><b>{reverted}</b> Earlier errors still count until they leave the time range.</p>
-            <div class="actions"><a href={link(tenant, "fleets", name)}>Show the fleet</a><button type="button" onClick={() => setReverted("")}>Dismiss</button></div>
-          </div>
-        </div>
-      )}
+      {reverted && <Done tenant={tenant} fleet={name} outcome={reverted} dismiss={() => setReverted("")}>Earlier errors still count until they leave the time range.</Done>}
       {site && <Incident tenant={tenant} site={site} revert={setReverting} />}
       {site && <><Figures site={site} /><Gaps of={[site]} /><MissingNodes missing={site.missing} /><Facts tenant={tenant} site={site} /></>}
       {site && <><Settings tenant={tenant} site={site} /><Timeline tenant={tenant} site={site} /></>}

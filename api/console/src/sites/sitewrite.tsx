@@ -1,8 +1,10 @@
 // A write to a site, with its preview.
+import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { path, Problem, query, send } from "../client/api";
-import { passable, Reach } from "../changes/change";
-import { Remarks } from "../components/diff";
+import { passable } from "../changes/change";
+import { draftOrigins } from "../changes/origins";
+import { ChangeSummary, Reach } from "../changes/summary";
 import { isProbeRefusal } from "../components/findings";
 import { useDryRun } from "../components/form";
 import { Advice } from "../components/health";
@@ -34,13 +36,13 @@ export function useSiteWrite(method: string, url: string, body: SitePatch) {
   return { result, error, override, apply };
 }
 
-export function Effect({ of: { change, actions, notices, fleet, fleet_created } }: { of: SiteChanged }) {
+/** The summary of a write. of is absent until its preview has arrived. */
+export function Effect({ of, message, decision }: { of?: SiteChanged; message?: string; decision?: ComponentChildren }) {
+  const { change, actions, notices = [], fleet, fleet_created } = of ?? {};
+  const lead = <>{fleet_created && <p>This creates the fleet <b>{fleet}</b>.</p>}{change && <Reach of={change} />}</>;
   return (
-    <>
-      {fleet_created && <p>This creates the fleet <b>{fleet}</b>.</p>}
-      {change && <Reach changed={change} />}
+    <ChangeSummary lead={lead} origins={of && draftOrigins(message)} preview={{ ...change, notices: [...notices, ...change?.notices ?? []] }} decision={decision}>
       {actions?.map((text) => <p class="detail"><Advice text={text} /></p>)}
-      <Remarks warnings={change?.warnings} notices={[...notices ?? [], ...change?.notices ?? []]} />
-    </>
+    </ChangeSummary>
   );
 }

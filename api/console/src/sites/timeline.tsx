@@ -1,7 +1,7 @@
 // A site's successes and errors over time, with its changes.
 import { useState } from "preact/hooks";
 import { path, query } from "../client/api";
-import { Ago } from "../components/parts";
+import { Ago, withoutOverrides } from "../components/parts";
 import { chosenRange, type Range } from "./siteparts";
 import { Chart, Numbers, useMeasured } from "../fleets/traffic";
 import type { ReportedMetric, Site, SiteHistoryEntry, SiteInterval } from "../wire";
@@ -10,7 +10,7 @@ import type { ReportedMetric, Site, SiteHistoryEntry, SiteInterval } from "../wi
 const liveSeconds = 30;
 
 export function ChangeText({ change: c }: { change: SiteHistoryEntry }) {
-  return <>{c.kind} <b>{c.name}</b>, <Ago at={c.at} />{c.detail && `: ${c.detail}`}</>;
+  return <>{c.kind} <b>{c.name}</b>{c.by && ` by ${withoutOverrides(c.by)}`}, <Ago at={c.at} />{c.message && <> (<q>{withoutOverrides(c.message)}</q>)</>}{c.detail && `: ${c.detail}`}</>;
 }
 
 export function Timeline({ tenant, site }: { tenant: string; site: Site }) {

@@ -1,0 +1,61 @@
+// The one summary of a change, for every place where somebody decides: who, when, why, and the effect on
+// each site, with the YAML folded below.
+import type { ComponentChildren } from "preact";
+import { Changes, Draining, Remarks } from "../components/diff";
+import { count } from "../components/parts";
+import type { Changed } from "../wire";
+import { type Effects, SiteEffects } from "./effects";
+import { OriginList, type Origins } from "./origins";
+
+/** A dry run, or the difference between two revisions. */
+export type Preview = Effects &
+  Partial<Pick<Changed, "changed" | "documents" | "warnings" | "notices">> & {
+    /** Set if the effect on sites was not computed, as for endpoints or by an older node. */
+    sitesUnknown?: boolean;
+  };
+
+interface Props {
+  /** What the decision does, in a sentence or two. */
+  lead?: ComponentChildren;
+  origins?: Origins;
+  /** Absent while it loads. */
+  preview?: Preview;
+  /** The buttons that decide. They stay in view, however long the summary is. */
+  decision?: ComponentChildren;
+  /** Effects that the preview does not have. */
+  children?: ComponentChildren;
+}
+
+export function ChangeSummary({ lead, origins, preview, decision, children }: Props) {
+  const comparesSites = !!preview?.changed?.length && !preview.sitesUnknown;
+  return (
+    <div class="change-summary">
+      <div class="lead" role="status">
+        {lead}
+      </div>
+      {origins && <OriginList origins={origins} />}
+      {comparesSites && <SiteEffects of={preview} />}
+      {children}
+      {preview && <Remarks warnings={preview.warnings} notices={preview.notices} />}
+      {decision && <div class="decision">{decision}</div>}
+      {preview?.changed && <Changes changed={preview.changed} documents={preview.documents} folded />}
+    </div>
+  );
+}
+
+/** Says which proxies a previewed change reaches. */
+export function Reach({ of: { changed, documents, affected } }: { of: Changed }) {
+  if (documents && !changed.length) {
+    return <p>The generated Envoy resources stay the same, so this change affects no proxies.</p>;
+  }
+  if (!affected || !changed.length) return null;
+  const first = affected.steps.length > 1 ? affected.steps[0]?.proxies : 0;
+  return (
+    <p>
+      This change will reach {count(affected.connected, "connected proxy", "connected proxies")} in{" "}
+      {count(Math.max(affected.steps.length, 1), "step")}
+      {!!first && `, starting with ${count(first, "proxy", "proxies")}`}.
+      <Draining listeners={affected.draining} />
+    </p>
+  );
+}
