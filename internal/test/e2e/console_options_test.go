@@ -101,6 +101,7 @@ func TestConsoleSiteOptions(t *testing.T) {
 	b.invalid("oidc_client_secret", "must not be empty")
 	fill("oidc_client_secret hunter2")
 	b.sees("every account")
+	b.press("Show YAML")
 	fill("oidc_allow groups=ops")
 	b.shows("[aria-label=Preview]", "- groups")
 	b.tick("no_groups_scope")

@@ -1,7 +1,8 @@
 // The one summary of a change, for every place where somebody decides: who, when, why, and the effect on
 // each site, with the YAML folded below.
 import type { ComponentChildren } from "preact";
-import { Changes, Draining, Remarks } from "../components/diff";
+import { useState } from "preact/hooks";
+import { allChanges, Changes, Draining, Remarks } from "../components/diff";
 import { count } from "../components/parts";
 import type { Changed } from "../wire";
 import { type Effects, SiteEffects } from "./effects";
@@ -27,6 +28,7 @@ interface Props {
 }
 
 export function ChangeSummary({ lead, origins, preview, decision, children }: Props) {
+  const [showsYaml, setShowsYaml] = useState(false);
   const comparesSites = !!preview?.changed?.length && !preview.sitesUnknown;
   return (
     <div class="change-summary">
@@ -38,7 +40,19 @@ export function ChangeSummary({ lead, origins, preview, decision, children }: Pr
       {children}
       {preview && <Remarks warnings={preview.warnings} notices={preview.notices} />}
       {decision && <div class="decision">{decision}</div>}
-      {preview?.changed && <Changes changed={preview.changed} documents={preview.documents} folded />}
+      {preview?.changed && (
+        <div class="sources">
+          {allChanges(preview).length > 0 && (
+            <div class="row">
+              <p class="caption">{count(allChanges(preview).length, "changed object")}</p>
+              <button type="button" aria-expanded={showsYaml} onClick={() => setShowsYaml(!showsYaml)}>
+                {showsYaml ? "Hide YAML" : "Show YAML"}
+              </button>
+            </div>
+          )}
+          <Changes changed={preview.changed} documents={preview.documents} folded={!showsYaml} />
+        </div>
+      )}
     </div>
   );
 }

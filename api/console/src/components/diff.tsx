@@ -24,19 +24,12 @@ export function summary(differences: Partial<Differences>): string {
 /** Shows the diff of each change, documents first. The resources generated from them are collapsed, and so is each diff if folded is set. */
 export function Changes({ changed, documents, folded = false }: Differences & { folded?: boolean }) {
   const [open, setOpen] = useState(false);
-  const [expanded, setExpanded] = useState(!folded);
   const generated = documents?.length ? changed.filter(isGenerated) : [];
   const written = documents?.length ? [...documents, ...changed.filter((c) => !isGenerated(c))] : changed;
   if (!written.length) return <p>No differences.</p>;
   return (
-    <div class={folded ? "changes folded" : "changes"}>
-      {folded && (
-        <div class="row">
-          <p class="caption">YAML</p>
-          <button type="button" aria-expanded={expanded} onClick={() => setExpanded(!expanded)}>{expanded ? "Hide" : "Show"} YAML</button>
-        </div>
-      )}
-      <ChangeList changes={written} expanded={expanded} />
+    <div class="changes">
+      <ChangeList changes={written} expanded={!folded} />
       {generated.length > 0 && (
         <details open={open} onToggle={(e) => setOpen(e.currentTarget.open)}>
           <summary>{count(generated.length, "generated Envoy resource")}</summary>

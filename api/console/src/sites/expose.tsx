@@ -118,7 +118,7 @@ function SiteForm({ tenant, initial, fleets }: { tenant: string; initial: Draft;
           {override}
           {replaces && <p><Badge state="absent">Warning</Badge> Fleet {fleet} already has this site, so this changes it.</p>}
           <Field label="Message (optional)">{(control) => <input {...control} value={message} placeholder="reason" onInput={(e) => setMessage(e.currentTarget.value)} />}</Field>
-          {result && <Effect of={result} message={message} />}
+          <Effect of={result} message={message} />
         </section>
       </div>
       <div class="card apply">
