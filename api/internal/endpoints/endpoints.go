@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/org/envoy-control-plane/api/assignment"
 	"github.com/org/envoy-control-plane/api/internal/fleetstate"
@@ -49,12 +50,21 @@ func (s *Service) listEndpoints(c *rest.Call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	rows, next := rest.TakePage(p, all, (*fsmpb.Endpoints).GetService, nil)
+	rows, next := rest.TakePage(p, all, (*fsmpb.Endpoints).GetService, serviceSearch(c.Query.Get("search")))
 	return rest.EncodePage(p, rows, next, (*fsmpb.Endpoints).GetService, func(e *fsmpb.Endpoints) (wire.Endpoints, error) {
 		out, err := s.endpointsJSON(c, e)
 		out.UsedBy = uses[e.GetService()]
 		return out, err
 	})
+}
+
+// serviceSearch returns a filter for the services whose names contain all search terms, in any case.
+func serviceSearch(search string) func(*fsmpb.Endpoints) bool {
+	terms := strings.Fields(strings.ToLower(search))
+	return func(e *fsmpb.Endpoints) bool {
+		name := strings.ToLower(e.GetService())
+		return !slices.ContainsFunc(terms, func(term string) bool { return !strings.Contains(name, term) })
+	}
 }
 
 func (s *Service) getEndpoints(c *rest.Call, st *fsm.State) (any, error) {

@@ -13,7 +13,7 @@ func (s *Service) Routes() []rest.Route {
 		{
 			Method: http.MethodGet, Pattern: rest.TenantPath + "/endpoints", Operation: "listEndpoints",
 			Role: rest.Viewer, Scope: rest.ScopeWithin,
-			Query: rest.ListQuery("deleted", "used_by"), Handle: read(s.listEndpoints),
+			Query: rest.ListQuery("deleted", "used_by", "search"), Handle: read(s.listEndpoints),
 		},
 		{
 			Method: http.MethodGet, Pattern: rest.TenantPath + "/endpoints/{service}", Operation: "getEndpoints",

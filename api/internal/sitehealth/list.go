@@ -79,6 +79,7 @@ func (s *Service) listSites(c *rest.Call, st *fsm.State) (any, error) {
 		if err != nil {
 			return nil, err
 		}
+		found.filterByBackend(c, st, c.Query.Get("backend"))
 		if found.all.Truncated {
 			truncated = append(truncated, f.GetName())
 		}
