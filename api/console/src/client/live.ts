@@ -11,6 +11,9 @@ const keptEvents = 500;
 /** The tenant's newest events since the page was opened, newest first. */
 export const events = signal<Event[]>([]);
 
+/** The number of reads whose first response is still to come. */
+export const firstReads = signal(0);
+
 const listeners = new Set<(e?: Event) => void>();
 let connected = false;
 
@@ -136,7 +139,8 @@ export function useData<T>(url: string, { fleet, kinds, when, every, once, busy,
     });
     if (!once) listeners.add(listener);
     document.addEventListener("visibilitychange", visible);
-    read();
+    firstReads.value++;
+    read().finally(() => firstReads.value--);
     return () => {
       abort.abort();
       clearTimeout(timer);

@@ -5,6 +5,7 @@ import { useData } from "../client/live";
 import { Badge, Command, Pager, Trouble, usePages, useTitle, word } from "../components/parts";
 import { parameters } from "../client/route";
 import { Rows } from "../components/rows";
+import { formatDate, formatTime } from "../components/time";
 import type { Audit, AuditEntry, AuditGrant } from "../wire";
 
 export function AuditPage({ tenant }: { tenant: string }) {
@@ -28,11 +29,11 @@ export function AuditPage({ tenant }: { tenant: string }) {
         <ChoiceFilter name="outcome" label="Outcome" choices={[["", "Any"], ["applied", "Applied"], ["refused", "Denied"]]} />
       </div>
       <Trouble error={error} />
-      {data?.items.length === 0 && <p>No matching entries.</p>}
+      {data?.items.length === 0 && <p class="empty">No matching entries.</p>}
       <Rows all={data?.items ?? []} head={<><th>Time</th><th>User</th><th>Action</th><th>{scope ? "Tenant and fleet" : "Fleet"}</th><th>Address</th><th>Request ID</th></>}>
         {(e) => (
           <tr>
-            <td><time dateTime={e.at}>{new Date(e.at).toLocaleDateString()} <span class="whole">{new Date(e.at).toLocaleTimeString()}</span></time></td>
+            <td><time dateTime={e.at}>{formatDate(e.at)} <span class="whole">{formatTime(e.at)}</span></time></td>
             <td class="detail" title={e.credential}>{e.by || "–"}</td>
             <td>{e.outcome === "refused" && <><Badge state="rejected">denied</Badge> </>}{e.what.replaceAll("_", " ")} <small class="detail">{details(e)}</small></td>
             <td>{[scope && e.tenant, e.fleet].filter(Boolean).join("/") || "–"}</td>

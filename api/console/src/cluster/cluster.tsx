@@ -3,6 +3,7 @@ import { path } from "../client/api";
 import { useData } from "../client/live";
 import { Ago, Badge, Command, count, Trouble, useTitle } from "../components/parts";
 import { Table } from "../components/table";
+import { formatDate, formatDateTime } from "../components/time";
 import type { Cluster, Node } from "../wire";
 
 // The alert begins as early.
@@ -34,7 +35,7 @@ export function ClusterPage() {
         </dd>
         <dt>Backups</dt>
         <dd>{c.backup ? <><Badge state={c.backup.state} /> to {c.backup.target}{c.backup.last && <>, last backup <Ago at={c.backup.last.at} /></>} <small>{c.backup.reason}</small></> : "not scheduled"}</dd>
-        <dt>Cluster</dt><dd>{c.id}, term {c.term}, log index {c.index}</dd>
+        <dt>Cluster ID</dt><dd>{c.id}</dd>
       </dl>
       <Command text="ecpctl cluster" />
     </main>
@@ -50,7 +51,7 @@ function NodeRow({ node: n, index, withRegion }: { node: Node; index: number; wi
     <tr>
       <td>{n.id}{n.leader && <small> leader</small>}{n.prefer_leader && !n.leader && <small> preferred leader</small>}{n.role !== "voter" && <small> non-voter</small>}</td>
       <td><NodeState node={n} />{n.reason && <small> {n.reason}</small>}
-        {n.certificate_expiry && Date.parse(n.certificate_expiry) < Date.now() + week && <div><Badge state="overdue">certificate expires {new Date(n.certificate_expiry).toLocaleString()}</Badge></div>}
+        {n.certificate_expiry && Date.parse(n.certificate_expiry) < Date.now() + week && <div><Badge state="overdue">certificate expires {formatDateTime(n.certificate_expiry)}</Badge></div>}
       </td>
       <td>{n.streams}</td>
       <td>{n.address}</td>
@@ -59,7 +60,7 @@ function NodeRow({ node: n, index, withRegion }: { node: Node; index: number; wi
       <td>{count(Math.max(0, index - n.applied), "entry", "entries")}</td>
       <td>{n.state_agreed_at ? <Ago at={n.state_agreed_at} /> : "not compared"}</td>
       <td>{n.build}</td>
-      <td>{n.certificate_expiry ? new Date(n.certificate_expiry).toLocaleDateString() : "–"}</td>
+      <td>{n.certificate_expiry ? formatDate(n.certificate_expiry) : "–"}</td>
     </tr>
   );
 }

@@ -6,6 +6,7 @@ import { Filter } from "../components/form";
 import { events, useData } from "../client/live";
 import { Ago, Command, count, few, Pager, Trouble, usePages, useTitle, withoutOverrides, word } from "../components/parts";
 import { link, parameters, setParameter } from "../client/route";
+import { formatDateTime } from "../components/time";
 import type { Event, History } from "../wire";
 
 const filterNames = ["fleet", "proxy", "kind", "by", "since", "until"];
@@ -54,7 +55,7 @@ export function Events({ tenant }: { tenant: string }) {
         <p role="status">The search covers only the {count(all.size, "event")} on this page. The filters above cover the whole history.</p>
       )}
       <Completeness history={data} />
-      {data && shown.length === 0 && <p>No matching events.</p>}
+      {data && shown.length === 0 && <p class="empty">No matching events.</p>}
       <Trouble error={error} />
       <EventList tenant={tenant} events={shown} />
       <Pager pages={pages} next={data?.next} />
@@ -67,7 +68,7 @@ export function Events({ tenant }: { tenant: string }) {
 export function Completeness({ history }: { history?: History }) {
   if (!history?.complete_since) return null;
   const why = history.archive === "down" ? "The archive is down" : "There is no archive";
-  return <p><small>{why}, so the history is complete only since {new Date(history.complete_since).toLocaleString()}.</small></p>;
+  return <p><small>{why}, so the history is complete only since {formatDateTime(history.complete_since)}.</small></p>;
 }
 
 export function EventList({ tenant, events: shown }: { tenant: string; events: Event[] }) {
@@ -107,7 +108,7 @@ function sentence({ kind, data }: Pick<Event, "kind" | "data">): string {
     case "proxy_recovered": return `${d.proxy} no longer rejects its configuration`;
     case "proxies_retired": return `no longer expected to return: ${few(d.proxies ?? [])}`;
     case "proxy_crashed": return `Envoy crashed on ${d.proxy}: ${cause(d.crash)}`;
-    case "agent_removed": return `agent ${d.proxy} ${d.cause === "revoked" ? "removed because its certificate was revoked" : d.cause}${d.message ? `: ${d.message}` : ""}`;
+    case "agent_removed": return `machine ${d.proxy} ${d.cause === "revoked" ? "removed because its certificate was revoked" : d.cause}${d.message ? `: ${d.message}` : ""}`;
     case "agent_drained": return `${d.proxy} ${d.drained ? "drained" : "undrained"}${d.message ? `: ${d.message}` : ""}`;
     case "upgrade_moved":
       return `${d.revert ? "revert of" : "upgrade to"} Envoy ${d.version}: ${d.state}${d.wave ? ` in wave ${d.wave}` : ""}${d.reason ? `: ${d.reason}` : ""}`;
@@ -115,5 +116,5 @@ function sentence({ kind, data }: Pick<Event, "kind" | "data">): string {
     case "endpoints_discovered": return `source ${d.source} updated the endpoints of ${few(d.services.map((s: any) => s.service))}`;
   }
   const [, subject, verb] = /^(.*)_(\w+)$/.exec(kind) ?? ["", kind, ""];
-  return [subject.replaceAll("_", " "), d.proxy ?? d.service ?? d.name, verb === "put" ? (d.created ? "created" : "changed") : verb].filter(Boolean).join(" ");
+  return [subject.replace(/^agent$/, "machine").replaceAll("_", " "), d.proxy ?? d.service ?? d.name, verb === "put" ? (d.created ? "created" : "changed") : verb].filter(Boolean).join(" ");
 }

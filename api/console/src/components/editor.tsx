@@ -1,4 +1,5 @@
 // A text field for YAML with numbered lines and marked mistakes.
+import { X } from "lucide-preact";
 import { useRef } from "preact/hooks";
 import { Badge } from "./parts";
 import type { FieldError } from "../wire";
@@ -21,7 +22,7 @@ export function Editor({ text, mistakes, onText }: { text: string; mistakes: Fie
         <div class="gutter" aria-hidden="true">
           <div ref={gutter}>
             <pre>{Array.from({ length: lines }, (_, i) => i + 1).join("\n")}</pre>
-            {[...marked].map((line) => <i key={line} style={{ top: `${(line - 1) * lineHeight}px` }}>✕</i>)}
+            {[...marked].map((line) => <i key={line} style={{ top: `${(line - 1) * lineHeight}px` }}><X /></i>)}
           </div>
         </div>
         <textarea

@@ -2,6 +2,7 @@
 //
 // The DOM focus stays on the tree itself, and aria-activedescendant names the current item. Items can
 // therefore be replaced or reordered without taking the focus with them.
+import { Minus, Plus } from "lucide-preact";
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Panel } from "./parts";
@@ -70,7 +71,7 @@ export function Graph({ label, help, columns, items }: { label: string; help: st
         <div class="node" onClick={open}>
           <div>{item.card}</div>
           {expanded !== undefined && (
-            <span class="toggle" aria-hidden="true" onClick={(e) => { e.stopPropagation(); setActiveID(item.id); toggle(item); }}>{expanded ? "−" : "+"}</span>
+            <span class="toggle" aria-hidden="true" onClick={(e) => { e.stopPropagation(); setActiveID(item.id); toggle(item); }}>{expanded ? <Minus /> : <Plus />}</span>
           )}
         </div>
         {expanded && <ul role="group">{item.children.map(draw)}</ul>}

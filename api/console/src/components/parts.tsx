@@ -1,23 +1,13 @@
 // Small parts that several pages use.
+import { Check, Copy } from "lucide-preact";
 import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Problem } from "../client/api";
+import { Badge } from "./badge";
+import { formatDate, formatDateTime } from "./time";
 
-const signs: Record<string, [string, string]> = {
-  Healthy: ["good", "✓"], synced: ["good", "✓"], connected: ["good", "✓"], Successful: ["good", "✓"], ok: ["good", "✓"], healthy: ["good", "✓"], valid: ["good", "✓"], following: ["good", "✓"],
-  Progressing: ["busy", "◐"], pending: ["busy", "◐"], not_sent: ["busy", "◐"], lagging: ["busy", "◐"], ordering: ["busy", "◐"], starting: ["busy", "◐"], Inconclusive: ["busy", "?"],
-  Paused: ["warn", "Ⅱ"], maintenance: ["warn", "Ⅱ"], disconnected: ["warn", "○"], overdue: ["warn", "!"], shared: ["warn", "!"], absent: ["warn", "!"], held: ["warn", "!"], empty: ["warn", "!"], degraded: ["warn", "!"], slow: ["warn", "!"],
-  passed: ["good", "✓"], unknown: ["none", "?"], suspect: ["warn", "!"], broken: ["bad", "✕"],
-  idle: ["none", "○"], no_data: ["none", "?"],
-  Degraded: ["bad", "✕"], rejected: ["bad", "✕"], Failed: ["bad", "✕"], Error: ["bad", "✕"], down: ["bad", "✕"], failing: ["bad", "✕"], unhealthy: ["bad", "✕"],
-};
-
-/** A state as a word with a sign, so that it does not depend on its colour. */
-export function Badge({ state, children }: { state: string; children?: ComponentChildren }) {
-  const [look, sign] = signs[state] ?? ["none", "·"];
-  return <span class={`badge ${look}`}><span aria-hidden="true">{sign}</span> {children ?? state}</span>;
-}
+export { Badge };
 
 const now = signal(Date.now());
 setInterval(() => { if (!document.hidden) now.value = Date.now(); }, 5000);
@@ -26,7 +16,7 @@ setInterval(() => { if (!document.hidden) now.value = Date.now(); }, 5000);
 export function Ago({ at }: { at?: string }) {
   if (!at || at.startsWith("0001")) return <>–</>;
   const date = new Date(at);
-  return <time dateTime={at} title={date.toLocaleString()}>{ago(Math.max(0, now.value - date.getTime()) / 1000)}</time>;
+  return <time dateTime={at} title={formatDateTime(date)}>{ago(Math.max(0, now.value - date.getTime()) / 1000)}</time>;
 }
 
 function ago(seconds: number): string {
@@ -42,8 +32,8 @@ const day = 86_400_000;
 /** The time until a certificate expires. By default it warns in the last week, as the alert does. */
 export function TimeLeft({ until, soon }: { until: string | number; soon?: boolean }) {
   const date = new Date(until), left = date.getTime() - now.value;
-  const text = left < 0 ? `expired ${date.toLocaleDateString()}` : left < day ? "less than a day left" : `${count(Math.floor(left / day), "day")} left`;
-  const time = <time dateTime={date.toISOString()} title={date.toLocaleString()}>{text}</time>;
+  const text = left < 0 ? `expired ${formatDate(date)}` : left < day ? "less than a day left" : `${count(Math.floor(left / day), "day")} left`;
+  const time = <time dateTime={date.toISOString()} title={formatDateTime(date)}>{text}</time>;
   return left < 0 ? <Badge state="failing">{time}</Badge> : soon ?? left < 7 * day ? <Badge state="overdue">{time}</Badge> : time;
 }
 
@@ -127,7 +117,7 @@ export function Command({ text }: { text: string }) {
   return (
     <div class="command">
       <code ref={code}>{text}</code>
-      <button type="button" class="quiet" aria-label={`Copy ${text}`} onClick={copy} onBlur={() => setCopied(false)}>{copied ? "copied" : "copy"}</button>
+      <button type="button" class="quiet" aria-label={`Copy ${text}`} title="Copy" onClick={copy} onBlur={() => setCopied(false)}>{copied ? <><Check /> copied</> : <Copy />}</button>
     </div>
   );
 }

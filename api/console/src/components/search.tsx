@@ -6,7 +6,9 @@ import { parameters, setParameter } from "../client/route";
 export function searched(): string { return parameters.value.get("search") ?? ""; }
 
 export function SearchField({ label, hint }: { label: string; hint: string }) {
-  const [text, setText] = useState(searched());
+  const search = searched();
+  const [text, setText] = useState(search);
+  useEffect(() => { if (search !== text.trim()) setText(search); }, [search]); // a link has changed it
   useEffect(() => {
     const timer = setTimeout(() => setParameter("search", text.trim()), 250);
     return () => clearTimeout(timer);

@@ -1,4 +1,5 @@
 // The Gateway API documents of a fleet, with their conditions.
+import { ChevronRight } from "lucide-preact";
 import { useMemo, useRef } from "preact/hooks";
 import { collect, mayChange, path, query, type List } from "../client/api";
 import { conditions, documentID, health, hostnames, type ScopedCondition, type GatewayDocument } from "./document";
@@ -79,7 +80,7 @@ function DocumentList({ tenant, fleet, editable }: Props & { editable: boolean }
       <Trouble error={error} />
       {revision > 0 && !data && !error && <p role="status">Loading documents…</p>}
       {(!revision || data) && !all.length && (chosen ? <p>Revision {chosen} has no documents.</p> : <GetStarted tenant={tenant} fleet={fleet.name} title="No documents yet" />)}
-      {all.length > 0 && !found.length && <p>No matching documents.</p>}
+      {all.length > 0 && !found.length && <p class="empty">No matching documents.</p>}
       <Rows all={found} more={!!data?.next} head={<><th>Kind</th><th>Namespace</th><th>Name</th><th>Hostnames</th><th>Conditions</th></>}>
         {(d) => (
           <tr key={d.id}>
@@ -120,7 +121,7 @@ function OneDocument({ tenant, fleet, id, editable }: Props & { id: string; edit
   return (
     <>
       <div class="row">
-        <h2 class="detail"><a href={query(link(tenant, "fleets", fleet.name, "documents"), { revision: chosen })}>All documents</a> › {id}</h2>
+        <h2 class="detail"><a href={query(link(tenant, "fleets", fleet.name, "documents"), { revision: chosen })}>All documents</a> <ChevronRight /> {id}</h2>
         {data && editable && (
           <div class="actions">
             <a class="button" href={query(change, { edit: "document/" + id })}>Edit</a>

@@ -20,7 +20,7 @@ import type { Fleet, FleetStatus, FleetTraffic } from "../wire";
 const tabs: [string, string][] = [["", "Overview"], ["routes", "Routes"], ["documents", "Documents"], ["config", "Configuration"], ["history", "History"], ["traffic", "Traffic"], ["machines", "Machines"]];
 
 export function FleetPage({ tenant, name, tab }: { tenant: string; name: string; tab: string }) {
-  useTitle(name);
+  useTitle(`${tabs.find(([to]) => to === tab)?.[1] ?? "Overview"} · ${name}`);
   const base = path("tenants", tenant, "fleets", name);
   const { data: fleet, error } = useData<Fleet>(base, { fleet: name, busy: changes });
   const { data: status } = useData<FleetStatus>(base + "/status", { fleet: name, busy: (s) => !s.converged && s.proxies.pending > 0 });
@@ -68,7 +68,7 @@ function Counts({ status }: { status: FleetStatus }) {
     ["synced", synced, "good"], ["pending", pending, "busy"], ["rejected", rejected, "bad"], ["held", held, "none"], ["disconnected", disconnected, "none"],
   ];
   const all = synced + pending + rejected + held + disconnected;
-  if (!all) return <p>No proxy has connected yet. Add a machine on the Agents page, or generate an Envoy bootstrap file with <code>ecpctl bootstrap</code>.</p>;
+  if (!all) return <p>No proxy has connected yet. Add a machine on the Machines page, or generate an Envoy bootstrap file with <code>ecpctl bootstrap</code>.</p>;
   return (
     <>
       <p>

@@ -50,7 +50,7 @@ export function Fleets({ tenant }: { tenant: string }) {
       <Rejections tenant={tenant} />
       <div class="row filters"><SearchField label="Search fleets" hint="name, label=value, state, author" /></div>
       <Trouble error={error} />
-      {data?.items.length === 0 && <p>{search ? "No matching fleets." : <>No fleets yet. Create one with <code>ecpctl expose</code> or <code>ecpctl apply</code>.</>}</p>}
+      {data?.items.length === 0 && <p class="empty">{search ? "No matching fleets." : <>No fleets yet. Create one with <code>ecpctl expose</code> or <code>ecpctl apply</code>.</>}</p>}
       {noTraffic && <p class="hint">No traffic data: {noTraffic.message}</p>}
       <MissingNodes missing={live?.missing} />
       {fleets && fleets.length > 0 && (

@@ -8,6 +8,7 @@ import { Command, Trouble, word } from "../components/parts";
 import { mountPlot } from "../components/plot";
 import { parameters, setParameter } from "../client/route";
 import { Table } from "../components/table";
+import { formatDateTime, zoneName } from "../components/time";
 import type { MetricReport, ReportedMetric } from "../wire";
 
 // A report covers 60 intervals.
@@ -142,7 +143,7 @@ export function Chart({ title, span, times, lines, marks = [] }: { title: string
       hooks: { draw: [(u) => drawMarks(u, marks, soft())] },
       axes: [{ ...axis, space: 100 }, { ...axis, size: 60 }],
       legend: { markers: { dash: (_, i) => (i > 1 ? "dashed" : "solid") } },
-      series: [{}, ...lines.map((l, i) => ({ label: l.name, stroke: l.bad ? bad : color, width: 2, dash: i ? [6, 4] : [] }))],
+      series: [{ label: `Time (${zoneName()})` }, ...lines.map((l, i) => ({ label: l.name, stroke: l.bad ? bad : color, width: 2, dash: i ? [6, 4] : [] }))],
     }, JSON.parse(data));
   }, [data, span, String(marks)]);
   return <figure class="card"><figcaption>{title}</figcaption><div class="chart" ref={place} /></figure>;
@@ -157,7 +158,7 @@ export function Numbers({ times, lines }: { times: string[]; lines: Line[] }) {
         <thead><tr><th>From</th>{lines.map((l) => <th key={l.name}>{l.name}</th>)}</tr></thead>
         <tbody>
           {times.map((t, i) => (
-            <tr key={t}><td>{new Date(t).toLocaleString()}</td>{lines.map((l) => <td key={l.name}>{l.values[i]?.toLocaleString("en", { maximumFractionDigits: 1 }) ?? "–"}</td>)}</tr>
+            <tr key={t}><td>{formatDateTime(t)}</td>{lines.map((l) => <td key={l.name}>{l.values[i]?.toLocaleString("en", { maximumFractionDigits: 1 }) ?? "–"}</td>)}</tr>
           )).reverse()}
         </tbody>
       </Table>

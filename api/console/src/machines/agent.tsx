@@ -20,12 +20,12 @@ export function AgentView({ agent: a, reload }: { agent: Agent; reload: () => vo
   const { facts, last_crash: crash } = a;
   const envoy = facts?.envoy;
   return (
-    <section aria-label="Agent">
-      <div class="row"><h2>Agent</h2><div class="actions"><DrainButton agent={a} done={reload} /></div></div>
+    <section aria-label="Machine">
+      <div class="row"><h2>Machine</h2><div class="actions"><DrainButton agent={a} done={reload} /></div></div>
       {facts?.problems?.map((problem) => <p key={problem} class="trouble">{problem}</p>)}
       {envoy?.from_cache && <p class="trouble">Envoy is serving the cached configuration and has not reached a node.</p>}
       <dl class="facts">
-        <dt>State</dt><dd><AgentState agent={a} />{a.version && `, version ${a.version}`}</dd>
+        <dt>State</dt><dd><AgentState agent={a} />{a.version && `, ecp-agent ${a.version}`}</dd>
         <dt>Health</dt><dd><AgentHealth agent={a} /></dd>
         <dt>Joined</dt><dd><Ago at={a.joined_at} /> with token {a.join_token}{a.ephemeral && " (ephemeral)"}</dd>
         <dt>Last contact</dt><dd><Ago at={a.last_contact} />{a.node && ` from ${a.peer} to ${a.node}`}</dd>
@@ -38,7 +38,7 @@ export function AgentView({ agent: a, reload }: { agent: Agent; reload: () => vo
         </dd></>}
         {facts && <><dt>Cache</dt><dd>{facts.cached_at ? <>revision {facts.cached_revision}, written <Ago at={facts.cached_at} /></> : "none"}</dd></>}
         {crash && <><dt>Last crash</dt><dd>
-          <Ago at={crash.at} />: {cause(crash)}{!!facts?.crashes && ` (${count(facts.crashes, "crash", "crashes")} since the agent started)`}
+          <Ago at={crash.at} />: {cause(crash)}{!!facts?.crashes && ` (${count(facts.crashes, "crash", "crashes")} since ecp-agent started)`}
           {crash.log && <pre tabIndex={0}>{crash.log.join("\n")}</pre>}
         </dd></>}
       </dl>
@@ -56,7 +56,7 @@ export function AgentView({ agent: a, reload }: { agent: Agent; reload: () => vo
           </tbody>
         </Table>
       )}
-      {facts?.truncated && <p><small>The agent shortened these lists; unhealthy clusters come first.</small></p>}
+      {facts?.truncated && <p><small>These lists are shortened; unhealthy clusters come first.</small></p>}
     </section>
   );
 }

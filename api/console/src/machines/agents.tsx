@@ -8,6 +8,7 @@ import { useData } from "../client/live";
 import { Ago, Badge, Button, Command, count, Pager, Panel, Trouble, usePages, useTitle, word } from "../components/parts";
 import { link } from "../client/route";
 import { Rows } from "../components/rows";
+import { formatDateTime } from "../components/time";
 import type { AgentList, FleetList, JoinToken, JoinTokenCreated, JoinTokenList } from "../wire";
 
 const readTokens = collect((t: JoinToken) => t);
@@ -39,8 +40,8 @@ export function AgentTable({ tenant, fleet }: { tenant: string; fleet?: string }
   return (
     <>
       <Trouble error={error} />
-      {data?.items.length === 0 && <p>No machine has joined yet. With a join token{!hasRole("admin", tenant) && " from an administrator"}, one command turns a Linux machine into a proxy.</p>}
-      <Rows class="agents" all={data?.items ?? []} head={<><th>Machine</th><th>State</th><th>Health</th>{!fleet && <th>Fleet</th>}<th>Envoy</th><th>Agent version</th><th>Last contact</th>{operator && <th>Action</th>}</>}>
+      {data?.items.length === 0 && <p class="empty">No machine has joined yet. With a join token{!hasRole("admin", tenant) && " from an administrator"}, one command turns a Linux machine into a proxy.</p>}
+      <Rows class="agents" all={data?.items ?? []} head={<><th>Machine</th><th>State</th><th>Health</th>{!fleet && <th>Fleet</th>}<th>Envoy</th><th>ecp-agent</th><th>Last contact</th>{operator && <th>Action</th>}</>}>
         {(a) => (
           <tr key={a.id}>
             <td><a href={link(tenant, "proxies", a.id)}>{a.id}</a></td>
@@ -77,7 +78,7 @@ function Tokens({ tenant, list, reload }: { tenant: string; list: JoinTokenList;
           <tr key={t.fleet + "/" + t.name}>
             <td>{t.name}</td><td>{t.fleet}</td><td>{t.state}</td>
             <td>{t.used} of {t.uses}</td>
-            <td>{new Date(t.expires).toLocaleString()}</td>
+            <td>{formatDateTime(t.expires)}</td>
             <td><Ago at={t.at} /> by {t.by}</td>
             <td><Revoke work={() => send("DELETE", tokenPath(tenant, t.fleet, t.name)).then(reload)} name={t.name} /></td>
           </tr>
@@ -116,7 +117,7 @@ function NewToken({ tenant, existing, done }: { tenant: string; existing: JoinTo
     return (
       <>
         <p role="status">
-          This token admits {count(created.uses, "machine")} to {created.fleet_created && "the new"} fleet <b>{created.fleet}</b> until {new Date(created.expires).toLocaleString()}.
+          This token admits {count(created.uses, "machine")} to {created.fleet_created && "the new"} fleet <b>{created.fleet}</b> until {formatDateTime(created.expires)}.
           Copy it now: <b>it is shown only once.</b>
         </p>
         <p>Run this on each machine, which must be able to reach {created.xds.join(" or ")}:</p>

@@ -44,7 +44,7 @@ export function FleetProxies({ tenant, fleet }: { tenant: string; fleet?: string
       </div>
       <Trouble error={error} />
       {data?.missing?.map((m) => <p key={m.node}><Badge state="down">{m.node}</Badge> did not report its proxies, so they count as pending.</p>)}
-      {data?.items.length === 0 && <p>{search || status || exact.length ? "No matching proxies." : "No proxy has connected yet."}</p>}
+      {data?.items.length === 0 && <p class="empty">{search || status || exact.length ? "No matching proxies." : "No proxy has connected yet."}</p>}
       {data && data.items.length > 0 && <ProxyTable tenant={tenant} proxies={data.items} withFleet={!fleet} />}
       <Pager pages={pages} next={data?.next} />
       <Command text={["ecpctl proxies", ...filters.map(([name, value]) => `--${name} ${word(value)}`)].join(" ")} />

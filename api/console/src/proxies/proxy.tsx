@@ -10,9 +10,10 @@ import { duration } from "../reports/reportparts";
 import { link } from "../client/route";
 import type { Proxy, ProxyConfig, ProxyRestart, ResourceConfig } from "../wire";
 import { toYAML } from "../components/yaml";
+import { formatDateTime } from "../components/time";
 
 export function ProxyPage({ tenant, id }: { tenant: string; id: string }) {
-  useTitle(id);
+  useTitle(`${id} · Proxies`);
   const base = path("tenants", tenant, "proxies", id);
   const waits = (p: Proxy) => p.status === "connected" && p.sync === "pending";
   const { data: p, error, reload } = useData<Proxy>(base, { busy: waits });
@@ -47,7 +48,7 @@ export function ProxyPage({ tenant, id }: { tenant: string; id: string }) {
         <dt>Locality</dt><dd>{[p.locality?.region, p.locality?.zone, p.locality?.sub_zone].filter(Boolean).join(", ") || "–"}</dd>
         <dt>Labels</dt><dd>{Object.entries(p.labels).map(([k, v]) => `${k}=${v}`).join(", ") || "–"}</dd>
         <dt>Streams</dt><dd>{p.streams.map((s) => <div key={s.peer}>from {s.peer} to {s.node}, <Ago at={s.since} /></div>)}{!p.streams.length && "none"}</dd>
-        {p.certificate_expiry && <><dt>Certificate</dt><dd>expires {new Date(p.certificate_expiry).toLocaleString()}</dd></>}
+        {p.certificate_expiry && <><dt>Certificate</dt><dd>expires {formatDateTime(p.certificate_expiry)}</dd></>}
         <dt>First seen</dt><dd><Ago at={p.first_seen} /></dd>
         <dt>Traffic</dt><dd><a href={`${link(tenant, "fleets", p.fleet, "traffic")}?proxy=${encodeURIComponent(id)}`}>requests, errors and latency</a></dd>
       </dl>

@@ -16,7 +16,7 @@ export function ProxyHistory({ tenant, id, fleet: current }: { tenant: string; i
     <section aria-label="History">
       <h2>History</h2>
       <Trouble error={error} />
-      {data?.items.length === 0 && <p>No events.</p>}
+      {data?.items.length === 0 && <p class="empty">No events.</p>}
       <EventList tenant={tenant} events={data?.items ?? []} />
       {data?.next && <p><a href={query(link(tenant, "events"), { proxy: id, fleet })}>All events of this proxy</a></p>}
       <Completeness history={data} />

@@ -1,4 +1,5 @@
 // Turns a page of the route map, the live traffic and an explanation into the items of a graph.
+import { CircleQuestionMark } from "lucide-preact";
 import type { ComponentChildren } from "preact";
 import { query } from "../client/api";
 import { addressesOf, ClusterDetails, TrafficFacts, unhealthyOf } from "../fleets/backends";
@@ -199,7 +200,7 @@ function cluster(scene: Scene, id: string, b: MappedBackend, share: string, trac
         ))}
         {more > 0 && <small>and {more.toLocaleString("en")} more</small>}
         {down > 0 && !unhealthy.length && <Badge state="unhealthy">{down} of {t!.hosts!.total} unhealthy</Badge>}
-        {c.unknown ? <small>? {c.unknown}</small> : !shown.length && <Badge state="failing">no endpoints</Badge>}
+        {c.unknown ? <small><CircleQuestionMark /> {c.unknown}</small> : !shown.length && <Badge state="failing">no endpoints</Badge>}
       </>
     ),
   });

@@ -65,7 +65,7 @@ export function Routes({ tenant, fleet, traffic, site }: { tenant: string; fleet
       </div>
       <TraceResult fleet={fleet.name} trace={trace} />
       <Trouble error={error} />
-      {map && !map.listeners.length && <p>{search ? "No matching routes." : pages.depth ? "No more routes." : "This revision has no listeners."}</p>}
+      {map && !map.listeners.length && <p class="empty">{search ? "No matching routes." : pages.depth ? "No more routes." : "This revision has no listeners."}</p>}
       {map && map.listeners.length > 0 && (
         <>
           <p class="hint">

@@ -8,6 +8,7 @@ import { Rows } from "../components/rows";
 import { namesOf, readSecrets } from "./secrets";
 import { UploadButton } from "./upload";
 import { Table } from "../components/table";
+import { formatDate, formatDateTime } from "../components/time";
 import type { Cluster, Expiry, ExpiryList, ManagedCertificate, ManagedCertificateList, SecretList } from "../wire";
 
 const read = collect((c: ManagedCertificate) => c);
@@ -26,7 +27,7 @@ export function Expiries({ tenant }: { tenant: string }) {
       <Renewed tenant={tenant} />
       {hasRole("operator", tenant) && <LocalCAs tenant={tenant} />}
       <Trouble error={error} />
-      {data && !data.items.length && !nodes.length && <p>No proxy, secret or node has a certificate yet.</p>}
+      {data && !data.items.length && !nodes.length && <p class="empty">No proxy, secret or node has a certificate yet.</p>}
       {(data?.items.length || nodes.length) ? (
         <Table>
           <thead><tr><th>Type</th><th>Name</th><th>Hostnames</th><th>Fleets</th><th>Expires</th></tr></thead>
@@ -76,7 +77,7 @@ function Renewed({ tenant }: { tenant: string }) {
             <td><a href={link(tenant, "secrets", name)}>{name}</a></td>
             <td>{few(names)}</td>
             <td>{expires ? <Until date={expires} /> : "–"}</td>
-            <td>{renews ? <time dateTime={renews}>{new Date(renews).toLocaleString()}</time> : "–"}</td>
+            <td>{renews ? <time dateTime={renews}>{formatDateTime(renews)}</time> : "–"}</td>
             <td><Badge state={state} />{detail && <small class="detail"> {detail}</small>}</td>
             {operator && <td><Button work={() => renew(name)}>Renew now</Button></td>}
           </tr>
@@ -88,5 +89,5 @@ function Renewed({ tenant }: { tenant: string }) {
 }
 
 function Until({ date, soon = false }: { date: string; soon?: boolean }) {
-  return <><TimeLeft until={date} soon={soon} /> <small class="whole">{new Date(date).toLocaleDateString()}</small></>;
+  return <><TimeLeft until={date} soon={soon} /> <small class="whole">{formatDate(date)}</small></>;
 }

@@ -8,6 +8,7 @@ import { Rows } from "../components/rows";
 import { matches, searched, SearchField } from "../components/search";
 import { UploadButton } from "./upload";
 import { fleetsOf, Uses } from "../components/uses";
+import { formatDateTime } from "../components/time";
 import type { Certificate, PastSecret, PastSecretList, Secret, SecretList } from "../wire";
 
 const kinds = /^secret_/;
@@ -24,7 +25,7 @@ export function Secrets({ tenant }: { tenant: string }) {
       <div class="row"><h1>Secrets</h1>{hasRole("operator", tenant) && <UploadButton tenant={tenant} />}</div>
       <div class="row filters"><SearchField label="Search secrets" hint="name, domain, kind, fleet" /></div>
       <Trouble error={error} />
-      {data && !found.length && <p>{search ? "No matching secrets." : <>No secrets yet. Create one with <code>ecpctl secrets put</code>.</>}</p>}
+      {data && !found.length && <p class="empty">{search ? "No matching secrets." : <>No secrets yet. Create one with <code>ecpctl secrets put</code>.</>}</p>}
       <Rows all={found} more={!!data?.next} head={<><th>Secret</th><th>Expires</th><th>Names</th><th>Kind</th><th>Used by</th><th>Last change</th></>}>
         {(s) => (
           <tr key={s.name}>
@@ -43,7 +44,7 @@ export function Secrets({ tenant }: { tenant: string }) {
 }
 
 export function SecretPage({ tenant, name }: { tenant: string; name: string }) {
-  useTitle(name);
+  useTitle(`${name} · Secrets`);
   const base = path("tenants", tenant, "secrets", name);
   const { data: s, error, reload } = useData<Secret>(base, { kinds });
   const { data: past, reload: reloadPast } = useData<PastSecretList>(base + "/history", { kinds });
@@ -83,7 +84,7 @@ function Certificates({ all }: { all: Certificate[] }) {
       {(c) => (
         <tr key={c.fingerprint}>
           <td>{c.subject || "–"}</td>
-          <td><Expiry of={[c]} /><small class="reason">{new Date(c.not_after).toLocaleString()}</small></td>
+          <td><Expiry of={[c]} /><small class="reason">{formatDateTime(c.not_after)}</small></td>
           <td>{c.dns_names?.join(", ") || "–"}</td>
           <td>{c.issuer}</td>
           <td><code>{c.fingerprint}</code></td>

@@ -20,7 +20,7 @@ const kinds = /^endpoints_/;
 const present = "now";
 
 export function ServicePage({ tenant, name }: { tenant: string; name: string }) {
-  useTitle(name);
+  useTitle(`${name} · Services`);
   const base = path("tenants", tenant, "endpoints", name);
   const { data: now, error, reload } = useData<Endpoints>(base, { kinds, every: 10_000 });
   const { data, error: lost, reload: reloadPast } = useData<PastEndpointsList>(base + "/history", { kinds });

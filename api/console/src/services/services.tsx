@@ -30,7 +30,7 @@ export function Services({ tenant }: { tenant: string }) {
         </select>
       </div>
       <Trouble error={error} />
-      {data && !found.length && <p>{search ? "No matching services." : deleted ? "No service has been deleted." : <>No services yet. Create one with <code>ecpctl endpoints put</code>.</>}</p>}
+      {data && !found.length && <p class="empty">{search ? "No matching services." : deleted ? "No service has been deleted." : <>No services yet. Create one with <code>ecpctl endpoints put</code>.</>}</p>}
       <Rows all={found} more={!!data?.next} head={<><th>Service</th><th>Endpoints</th><th>Used by</th><th>Last change</th></>}>
         {(s) => (
           <tr key={s.name}>

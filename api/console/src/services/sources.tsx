@@ -18,7 +18,7 @@ export function Sources({ tenant }: { tenant: string }) {
     <main>
       <h1>Sources</h1>
       <Trouble error={error} />
-      {data && !data.items.length && <p>No service discovery sources yet. Create one with <code>ecpctl sources apply</code>.</p>}
+      {data && !data.items.length && <p class="empty">No service discovery sources yet. Create one with <code>ecpctl sources apply</code>.</p>}
       <Rows all={data?.items ?? []} more={!!data?.next} head={<><th>Source</th><th>Kind</th><th>State</th><th>Services</th><th>Endpoints</th><th>Since</th><th>Reason</th></>}>
         {(s) => (
           <tr key={s.name}>
@@ -38,7 +38,7 @@ export function Sources({ tenant }: { tenant: string }) {
 }
 
 export function SourcePage({ tenant, name }: { tenant: string; name: string }) {
-  useTitle(name);
+  useTitle(`${name} · Sources`);
   const base = path("tenants", tenant, "sources", name);
   // That a source has answered is no event.
   const { data: s, error, reload } = useData<Source>(base, { kinds, busy: () => true });

@@ -22,9 +22,11 @@ function useSettings(): Settings | undefined {
 }
 
 export function Login() {
+  useTitle("Sign in");
   const settings = useSettings(), issuer = settings?.issuer;
   return (
     <main class="login">
+      <img src="/console/icon.svg" alt="" />
       <h1>envoy-control-plane</h1>
       {issuer && <Button kind="main" work={() => signIn(issuer)}>Sign in with SSO</Button>}
       {failure.value && <p class="trouble" role="alert">{failure.value}</p>}

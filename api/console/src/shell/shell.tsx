@@ -1,4 +1,5 @@
 // The frame of all pages for a user who has signed in.
+import { firstReads } from "../client/live";
 import { WrittenFindings } from "../components/findings";
 import { ConnectionBanner } from "../session/connection";
 import type { Whoami } from "../wire";
@@ -11,9 +12,14 @@ export function Shell({ address, user }: { address: Address; user: Whoami }) {
   return (
     <>
       <Sidebar address={address} user={user} />
+      <LoadingBar />
       <ConnectionBanner />
       <WrittenFindings key={address.tenant} />
       <CurrentPage address={address} />
     </>
   );
+}
+
+function LoadingBar() {
+  return firstReads.value > 0 ? <div class="loading" /> : null;
 }

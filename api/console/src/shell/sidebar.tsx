@@ -4,6 +4,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { path } from "../client/api";
 import { useData } from "../client/live";
 import { go, link } from "../client/route";
+import { SearchButton } from "../search/search";
 import { signOut, token, viaEcpctl } from "../session/session";
 import type { TenantList, Whoami } from "../wire";
 import { focusHeading } from "./focus";
@@ -42,6 +43,7 @@ export function Sidebar({ address, user }: { address: Address; user: Whoami }) {
         <img src="/console/icon.svg" alt="" />
         <span>envoy-control-plane</span>
       </a>
+      <SearchButton tenant={address.tenant} />
       <button
         ref={toggle}
         type="button"

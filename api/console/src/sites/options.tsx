@@ -77,7 +77,7 @@ function headers({ area, select }: Controls) {
     <>
       {area("header", "Response headers", "One NAME: VALUE per line, optionally after a path, as in /assets Cache-Control: max-age=86400. An empty value removes the header.")}
       {area("request_header", "Request headers", "The same, for the requests that the backend gets. Values are sent literally, and viewers can read them.")}
-      {select("proxy_headers", "X-Real-IP and X-Forwarded-Host", [["set", "Set to the client's address and the original Host (from feature level 23)"], ["remove", "Remove"]])}
+      {select("proxy_headers", "X-Real-IP and X-Forwarded-Host", [["set", "Set to the client's address and the original Host"], ["remove", "Remove"]])}
     </>
   );
 }

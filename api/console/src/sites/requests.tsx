@@ -8,6 +8,7 @@ import { Badge, Command, count, Panel, Trouble, useTitle, word } from "../compon
 import { link, parameters } from "../client/route";
 import { Rows } from "../components/rows";
 import { duration } from "./siteparts";
+import { formatDateTime, formatTime } from "../components/time";
 import type { FleetList, LoggedRequest, RequestLog } from "../wire";
 
 /** The API has a log for each fleet. The page merges at most this many, those with the most proxies. */
@@ -94,11 +95,11 @@ function Log({ tenant, logs, limit, hosts }: { tenant: string; logs: FleetLog[];
           {l.incomplete && <p><Badge state="absent">Partial:</Badge> a node could not keep up, and lost requests of fleet {l.fleet}.</p>}
         </>
       ))}
-      {!entries.length && <p>No matching requests have been logged.</p>}
+      {!entries.length && <p class="empty">No matching requests have been logged.</p>}
       <Rows all={entries} class="requests" head={<><th>Time</th><th>Status</th><th>Request</th><th>Reason</th><th class="number">Duration</th>{clients && <th>Client</th>}<th>More</th></>}>
         {(r) => (
           <tr key={`${r.time} ${r.proxy} ${r.request_id}`}>
-            <td><time dateTime={r.time} title={new Date(r.time).toLocaleString()}>{clock(new Date(r.time))}</time></td>
+            <td><time dateTime={r.time} title={formatDateTime(r.time)}>{clock(new Date(r.time))}</time></td>
             <td><Status of={r} /></td>
             <td><code class="reason">{r.method} {hosts && r.host}{r.path}</code></td>
             <td class="detail">{r.reason}</td>
@@ -114,7 +115,7 @@ function Log({ tenant, logs, limit, hosts }: { tenant: string; logs: FleetLog[];
   );
 }
 
-function clock(time: Date): string { return time.toDateString() === new Date().toDateString() ? time.toLocaleTimeString() : time.toLocaleString(); }
+function clock(time: Date): string { return time.toDateString() === new Date().toDateString() ? formatTime(time) : formatDateTime(time); }
 
 /** Everything in the log failed or was slow, so status 200 is never green. */
 function Status({ of: r }: { of: LoggedRequest }) {
@@ -124,7 +125,7 @@ function Status({ of: r }: { of: LoggedRequest }) {
 
 function Details({ tenant, entry: r }: { tenant: string; entry: Entry }) {
   const texts = {
-    "Time": new Date(r.time).toLocaleString(), "Method": r.method, "Host": r.host, "Path": r.path, "HTTP status": r.status, "Duration": duration(r.duration_ms),
+    "Time": formatDateTime(r.time), "Method": r.method, "Host": r.host, "Path": r.path, "HTTP status": r.status, "Duration": duration(r.duration_ms),
     "Request ID": r.request_id, "Client": r.client, "Route": r.route, "Policy": r.policy, "Backend": r.backend, "Cause": r.cause, "Envoy's details": r.details,
   };
   return (

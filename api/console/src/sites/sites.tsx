@@ -45,7 +45,7 @@ export function Sites({ tenant }: { tenant: string }) {
       {data?.truncated && <p><Badge state="absent">Some sites are not listed:</Badge> the configuration of {few(data.truncated)} is too large.</p>}
       {isNew && <NoSites tenant={tenant} operator={operator} />}
       {search && data?.total === 0 && <NoMatch tenant={tenant} search={search} />}
-      {!!data?.total && !sites.length && <p>No more sites.</p>}
+      {!!data?.total && !sites.length && <p class="empty">No more sites.</p>}
       {sites.length > 0 && (
         <Table class="sites">
           <thead>

@@ -31,7 +31,7 @@ export function Streams({ tenant, streams: { data, error }, pages }: { tenant: s
         <tbody>{data.items.map((r) => <Row key={r.fleet + "/" + r.id} tenant={tenant} route={r} />)}</tbody>
       </Table>
       {[...new Set(unmeasured.map((r) => r.traffic.reason))].map((reason) => (
-        <p key={reason} class="hint"><Advice text={`No data for ${few(unmeasured.filter((r) => r.traffic.reason === reason).map(title))}: ${reason}`} /></p>
+        <p key={reason} class="hint"><Advice text={`No data for ${few(unmeasured.filter((r) => r.traffic.reason === reason).map(routeTitle))}: ${reason}`} /></p>
       ))}
       <p class="hint">Connections that began before the time range are not counted. For UDP, each client address and port counts as a connection.</p>
       <Pager pages={pages} next={data.next} />
@@ -40,20 +40,24 @@ export function Streams({ tenant, streams: { data, error }, pages }: { tenant: s
 }
 
 /** Names a route by its server names, or else by its document or its statistics. */
-function title(r: StreamRoute): string {
+export function routeTitle(r: StreamRoute): string {
   const more = r.hostnames.length - 1 + (r.more_hostnames ?? 0);
   if (r.hostnames[0] !== "*") return r.hostnames[0] + (more ? ` and ${count(more, "other name")}` : "");
   return r.document?.replace(/^\w+\/(default\/)?/, "") ?? r.name;
 }
 
+/** Links to a route in its fleet's route map. */
+export function routeLink(tenant: string, r: StreamRoute): string {
+  return query(link(tenant, "fleets", r.fleet, "routes"), { search: `${r.listener} ${r.name}` });
+}
+
 function Row({ tenant, route: r }: { tenant: string; route: StreamRoute }) {
   const t = r.traffic;
   const measured = t.connections !== undefined;
-  const search = `${r.listener} ${r.name}`;
   return (
     <tr class={["", "degraded", "failing"][severity(t.health)]}>
       <td>
-        <a href={query(link(tenant, "fleets", r.fleet, "routes"), { search })}><b>{title(r)}</b></a>
+        <a href={routeLink(tenant, r)}><b>{routeTitle(r)}</b></a>
         <small class="reason">{r.protocol.toUpperCase()} on {r.address.replaceAll("/udp", "")}, fleet {r.fleet}</small>
       </td>
       <td>
