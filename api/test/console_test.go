@@ -1,11 +1,14 @@
 package api_test
 
 import (
+	"bytes"
+	"compress/gzip"
 	"os"
 	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/org/envoy-control-plane/api/console"
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
@@ -20,6 +23,27 @@ func TestConsole(t *testing.T) {
 	}
 	r.get("/", "If-None-Match", page.header.Get("ETag")).is(304)
 	r.get("/console/main.js").is(200)
+}
+
+// TestConsoleScriptSize: the first page must load quickly on a phone.
+func TestConsoleScriptSize(t *testing.T) {
+	t.Parallel()
+	const limit = 150_000
+	script, err := console.Read("main.js")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var compressed bytes.Buffer
+	w := gzip.NewWriter(&compressed)
+	if _, err := w.Write(script); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if compressed.Len() >= limit {
+		t.Errorf("the script has %d bytes with gzip, want fewer than %d", compressed.Len(), limit)
+	}
 }
 
 // The console has its own list of the notices that it shows after a write.

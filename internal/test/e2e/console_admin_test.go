@@ -46,7 +46,7 @@ func TestConsoleAdministration(t *testing.T) {
 	b.sees("shop-tls", "second.example.com", "less than a day left")
 	b.picture("console-certificates")
 
-	b.press("Agents")
+	b.press("Machines")
 	b.sees("No machine has joined yet")
 	b.press("Create join token")
 	b.paste("[name=fleet]", "edge")
@@ -86,7 +86,7 @@ func TestConsoleAdministration(t *testing.T) {
 		{"Sites", "shop.example.com", "Add site"},
 		{"shop.example.com", "HTTP only", "Edit site"},
 		{"Requests", "Request ID", "Client"},
-		{"Agents", "edge-1", "Create join token"},
+		{"Machines", "edge-1", "Create join token"},
 		{"Certificates", "shop-tls", "Upload"},
 		{"shop-tls", "CN=second", "Replace certificate"},
 	} {

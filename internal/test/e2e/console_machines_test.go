@@ -145,7 +145,7 @@ func TestConsoleMachines(t *testing.T) {
 		third.facts.Envoy.State = agentapi.Unresponsive
 		third.facts.LastExit = &agentapi.Exit{Instance: "earlier", Hang: wire.HangMainThread}
 	})
-	b.press("Agents")
+	b.press("Machines")
 	b.sees("drained", "drain requested by ann", "kernel"+markup, "Envoy does not respond", "killed because of a hung main thread")
 	b.does("hide the health of an unresponsive Envoy", `document.querySelector(".agents tbody tr:last-child").innerText.match(/serving/)?.[0] ?? ""`)
 	b.accessible()
@@ -166,7 +166,7 @@ func TestConsoleMachines(t *testing.T) {
 	}
 	b.press("Sign out bob")
 	b.signIn(c, key, "eve", "operator")
-	b.press("Agents")
+	b.press("Machines")
 	b.press("Undrain")
 	b.lacks("drained")
 }

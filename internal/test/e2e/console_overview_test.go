@@ -110,7 +110,7 @@ func TestConsoleOverview(t *testing.T) {
 	b := openConsole(t, c.nodes[0].URL())
 	b.shows("h1", "^Overview$")
 	b.sees("No fleets yet", "Add your first site")
-	b.shows(".nodes", `^(\S+ (leader )?✓ healthy 0 streams\S* ?(zone \S+ ?)?){3}$`)
+	b.shows(".nodes", `^(\S+ (leader )?healthy 0 streams\S* ?(zone \S+ ?)?){3}$`)
 	b.saysOnce("leader")
 	b.accessible()
 	b.fitsPhone()

@@ -173,7 +173,7 @@ func TestConsoleReports(t *testing.T) {
 
 	makeReportedHistory(c)
 	b.choose("90d")
-	b.shows(reportSection("Availability")+" tbody", `^edge ✕ 99\.\d+ % .* mesh ✓ 99\.990 % `)
+	b.shows(reportSection("Availability")+" tbody", `^edge 99\.\d+ % .* mesh 99\.990 % `)
 	b.sees("envoy/1.40.0", "other builds", "move the listener", "1 proxy rejected revision 9 (listener)", "cannot bind")
 	b.accessible()
 	b.picture("console-reports-all")
@@ -211,7 +211,7 @@ func TestConsoleReports(t *testing.T) {
 	}
 	b.does("set the clock", fmt.Sprintf(`Date.now = () => %d + Math.round(performance.now()), ""`, thisMonth.UnixMilli()))
 	b.choose("last-month")
-	b.shows(".figures", "^Whole period "+row[1]+` % ✕ below 99.9 % .* Days below 99.9 % 1 .* Worst day 95.000 % \w+ 10$`)
+	b.shows(".figures", "^Whole period "+row[1]+` % below 99.9 % .* Days below 99.9 % 1 .* Worst day 95.000 % \w+ 10$`)
 	b.shows(reportSection("Availability")+" .command code", "--since "+lastMonth.Format(time.DateOnly)+" --until "+thisMonth.Format(time.DateOnly))
 	b.does("keep the choices", `location.hash.endsWith("/reports?fleet=edge&period=last-month") ? "" : location.hash`)
 	b.pointAtLastBar("Availability")

@@ -37,7 +37,7 @@ func (p *sitesPage) revert(backend, dead string) {
 
 	p.open("blog.example.com")
 	p.pressIn(".incident", "^Roll back to version")
-	p.shows("dialog", `Now blog.example.com, ✕ expired .* 36 days left.* ecpctl secrets rollback blog-tls`)
+	p.shows("dialog", `Now blog.example.com, expired .* 36 days left.* ecpctl secrets rollback blog-tls`)
 	p.picture("console-revert-secret")
 	p.pressIn("dialog", "^Roll back to version")
 	p.shows(".properties", "36 days left")

@@ -98,21 +98,23 @@ func TestConsoleTraffic(t *testing.T) {
 	agent := m.run()
 	shop(t, ports[0], "/", "/", "/", "/api", "/api", "/checkout")
 	b.press("Fleets")
-	b.sees("✓ healthy", "req/s")
+	b.shows(".graph .badge.good", "^healthy$")
+	b.sees("req/s")
 
 	stopPayments()
-	b.sees("✕ failing", "payments", "✓ Healthy")
+	b.shows(".state .badge.bad", "^failing$")
+	b.sees("payments", "Healthy")
 	b.accessible()
 	b.picture("console-fleets")
 	_ = agent.Process.Kill() // A new agent reports immediately, instead of within 30 s.
 	_ = agent.Wait()
 	m.run()
 	b.press("edge")
-	b.sees("Failing traffic", "cluster payments", payments+" ✕ unhealthy on edge-1")
+	b.sees("Failing traffic", "cluster payments", payments+" unhealthy on edge-1")
 	b.accessible()
 	b.picture("console-failing")
 	b.press("payments")
-	b.sees("in fleet edge, cluster payments: ✕ unhealthy on edge-1")
+	b.sees("in fleet edge, cluster payments: unhealthy on edge-1")
 	b.press("edge-1")
 	b.sees("online", "with token edge", "MiB of memory", "0 of 1", payments+" failed_active_health_check")
 	b.accessible()
@@ -127,7 +129,7 @@ func TestConsoleTraffic(t *testing.T) {
 	b.useMapByKeyboard(payments)
 	startPayments()
 	b.lacks("unhealthy")
-	b.isAt("payments ✓ healthy")
+	b.isAt("payments healthy")
 }
 
 // shop sends requests for shop.example.com until the test ends.
@@ -219,7 +221,7 @@ func (b *browser) useMapByKeyboard(payments string) {
 		{kb.ArrowDown, "/checkout"},
 		{kb.PageDown, "/api"},
 		{kb.ArrowUp, payments},
-		{kb.ArrowLeft, "payments ✕ failing"},
+		{kb.ArrowLeft, "payments failing"},
 	} {
 		b.keys(step[0])
 		b.isAt(step[1])
@@ -229,7 +231,7 @@ func (b *browser) useMapByKeyboard(payments string) {
 	b.accessible()
 	b.picture("console-cluster")
 	b.keys(kb.Escape)
-	b.isAt("payments ✕ failing")
+	b.isAt("payments failing")
 }
 
 // browseManyRoutes uses the route map of the fleet of browseManyDocuments, which has no proxies.

@@ -107,11 +107,11 @@ func connectOnce(protocol, address string) {
 func (p *sitesPage) findStreams() {
 	p.press("Sites")
 	for _, row := range []string{
-		`Backends redis TCP on [^✓]* failing 100% of connections fail: cannot connect [1-9]`,
-		`postgres TCP on \S+ fleet edge ✓ healthy [1-9]`,
-		`vault.example.com TLS on \S+ fleet edge ✓ healthy [1-9]`,
-		`dns UDP on \S+ fleet edge ✓ healthy [1-9]`,
-		`syslog UDP on \S+ fleet edge \? no data datagrams arrive, but no backend has replied [1-9]`,
+		`Backends redis TCP on \S+ fleet edge failing 100% of connections fail: cannot connect [1-9]`,
+		`postgres TCP on \S+ fleet edge healthy [1-9]`,
+		`vault.example.com TLS on \S+ fleet edge healthy [1-9]`,
+		`dns UDP on \S+ fleet edge healthy [1-9]`,
+		`syslog UDP on \S+ fleet edge no data datagrams arrive, but no backend has replied [1-9]`,
 	} {
 		p.shows(".streams", row)
 	}

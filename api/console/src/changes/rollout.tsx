@@ -1,4 +1,5 @@
 // How a change spreads over a fleet: its steps, their checks, and what people can do about it.
+import { Check } from "lucide-preact";
 import { useRef, useState } from "preact/hooks";
 import { mayChange, path, send } from "../client/api";
 import { type Action, Approval, awaitsApproval, Confirmation, placeOf, revisions } from "./confirm";
@@ -115,7 +116,7 @@ function StepView({ step, reason, number, now, last, done, waits }: { step: Roll
   const checks = step.gates.filter((g) => g.name !== "approval"), asked = checks.length < step.gates.length;
   return (
     <li class={passed ? "passed" : current ? "current" : ""} aria-current={current ? "step" : undefined}>
-      <b>{passed && <span aria-label="done">✓ </span>}Step {number}{step.selector && `: ${placeOf(step.selector)}`}</b>
+      <b>{passed && <><Check role="img" aria-label="done" /> </>}Step {number}{step.selector && `: ${placeOf(step.selector)}`}</b>
       <span> {step.proxies ? `${step.synced} of ${count(step.proxies, "proxy", "proxies")}` : last ? "all proxies" : "no proxy connected"} </span>
       {step.rejected > 0 && <Badge state="rejected">{step.rejected} rejected</Badge>}
       {(passed || current) && <progress max={step.proxies || 1} value={passed ? step.proxies || 1 : step.synced} aria-label={`Step ${number}`} />}

@@ -1,4 +1,5 @@
 // Lists of proxies, page by page, and what they reject.
+import { X } from "lucide-preact";
 import { path, query } from "../client/api";
 import { useData } from "../client/live";
 import { Ago, Badge, Command, count, Pager, Trouble, usePages, useTitle, word } from "../components/parts";
@@ -57,7 +58,7 @@ function ActiveFilter({ filter: [name, value] }: { filter: Filter }) {
   const others = new URLSearchParams(parameters.value);
   others.delete(name, value);
   const text = value ? `${name} ${value}` : `no ${name}`;
-  return <a class="button chip" href={link(...route.value) + (others.size ? `?${others}` : "")} aria-label={`Remove the filter ${text}`}>{text}&ensp;✕</a>;
+  return <a class="button chip" href={link(...route.value) + (others.size ? `?${others}` : "")} aria-label={`Remove the filter ${text}`}>{text}&ensp;<X /></a>;
 }
 
 function ProxyTable({ tenant, proxies, withFleet }: { tenant: string; proxies: Proxy[]; withFleet: boolean }) {

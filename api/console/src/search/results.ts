@@ -21,7 +21,8 @@ export function useSections(tenant: string, text: string, pages: Result[]): Sect
   }, [tenant, text]);
 
   const lowerText = text.toLowerCase();
-  const pageSection = { label: "Pages", results: pages.filter((page) => page.name.toLowerCase().includes(lowerText)) };
+  const matchingPages = pages.filter((page) => page.name.toLowerCase().startsWith(lowerText));
+  const pageSection = { label: "Pages", results: matchingPages };
   if (!text) return [pageSection];
   if (found?.text !== text) return undefined;
   return exactMatchesFirst([...found.sections, pageSection], lowerText);

@@ -1,6 +1,5 @@
 // Where the keyboard focus goes when the address changes. A browser does that itself only when it loads a document.
-import { useEffect, useRef } from "preact/hooks";
-import { route } from "../client/route";
+import { useLayoutEffect } from "preact/hooks";
 
 /** Focuses the page's heading, which a screen reader then reads. The next Tab continues from there. */
 export function focusHeading(): HTMLElement | null {
@@ -10,25 +9,24 @@ export function focusHeading(): HTMLElement | null {
   return heading;
 }
 
-/** Moves the focus to each new page, unless it is there already, as on a fleet's tab. */
+/** Moves the focus to the heading after a link is followed, unless the link stays on the page, as a fleet's tab does. */
 export function useFocusOnNavigation() {
-  const address = route.value.join("/");
-  const isFirstPage = useRef(true);
-  useEffect(() => {
-    if (isFirstPage.current) {
-      isFirstPage.current = false;
-      return undefined;
-    }
-    if (document.activeElement?.closest("main")) return undefined;
-    scrollTo(0, 0);
-    let heading = focusHeading();
-    // A page may replace its heading, or show the first one, when its data arrives.
+  useLayoutEffect(() => {
+    let focused: Element | null = null;
+    // The link or the heading may disappear later, when the page's data arrives.
     const observer = new MutationObserver(() => {
-      if (heading?.isConnected) return;
-      if (heading && document.activeElement !== document.body) observer.disconnect();
-      else heading = focusHeading();
+      if (focused?.isConnected) return;
+      if (document.activeElement === document.body) focused = focusHeading();
+      else observer.disconnect();
     });
-    observer.observe(document.body, { childList: true, subtree: true });
-    return () => observer.disconnect();
-  }, [address]);
+    const onNavigation = () => {
+      focused = document.activeElement?.closest("main") ? document.activeElement : focusHeading();
+      observer.observe(document.body, { childList: true, subtree: true });
+    };
+    addEventListener("hashchange", onNavigation);
+    return () => {
+      removeEventListener("hashchange", onNavigation);
+      observer.disconnect();
+    };
+  }, []);
 }
