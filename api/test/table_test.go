@@ -127,6 +127,7 @@ func shapes() map[string]any {
 
 		"RequestLog": wire.RequestLog{}, "LoggedRequest": wire.LoggedRequest{},
 
+		"TrafficTimeline": wire.TrafficTimeline{}, "TrafficInterval": wire.TrafficInterval{},
 		"TrafficSummary": wire.TrafficSummary{}, "TrafficSummaries": wire.TrafficSummaries{}, "FleetTraffic": wire.FleetTraffic{},
 		"ClusterTraffic": wire.ClusterTraffic{}, "ListenerTraffic": wire.ListenerTraffic{}, "HostCount": wire.HostCount{},
 		"UnhealthyEndpoint": wire.UnhealthyEndpoint{},

@@ -41,6 +41,9 @@ type Proxy struct {
 	Lost bool `json:"lost,omitempty"`
 	// Restarts are the proxy's last few restarts, newest first.
 	Restarts []ProxyRestart `json:"restarts,omitempty"`
+	// Restarting is set if the proxy has restarted three times in the last ten minutes, or has a
+	// RestartRole other than "cleared".
+	Restarting bool `json:"restarting,omitempty"`
 	// RestartRole is set if the proxy has restarted so often that rollouts treat it specially.
 	RestartRole *RestartRole `json:"restart_role,omitempty"`
 	// Problem is there when something is wrong with the proxy.

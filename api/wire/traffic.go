@@ -127,6 +127,23 @@ type TrafficSummaries struct {
 	Missing []MissingNode    `json:"missing,omitempty"`
 }
 
+// TrafficTimeline is the course of some fleets' HTTP requests during the last five minutes.
+type TrafficTimeline struct {
+	// Intervals are sorted oldest first. There are none while no proxy sends metrics.
+	Intervals []TrafficInterval `json:"intervals"`
+	// Partial is set if a node is missing, is too old, or has dropped metrics because of a memory limit.
+	Partial bool          `json:"partial,omitempty"`
+	Missing []MissingNode `json:"missing,omitempty"`
+}
+
+// TrafficInterval has the rates of all responses and of 5xx responses, during at most 30 seconds.
+type TrafficInterval struct {
+	From              time.Time `json:"from"`
+	To                time.Time `json:"to"`
+	RequestsPerSecond float64   `json:"requests_per_second"`
+	ErrorsPerSecond   float64   `json:"errors_per_second"`
+}
+
 // UnhealthyEndpoint is an upstream host that the agents of some proxies report as unhealthy.
 type UnhealthyEndpoint struct {
 	Fleet   string `json:"fleet"`

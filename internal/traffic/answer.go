@@ -15,23 +15,32 @@ func (s *Store) Answer(q *trafficpb.Query, now time.Time) (out []*trafficpb.Flee
 	}
 	for _, name := range q.GetFleets() {
 		if f := s.find(q.GetTenant(), name); f != nil {
-			read := f.answer
-			if q.GetRows().GetRoutes() {
-				f.applyMoves(q.GetTenant(), name, now)
-				read = f.answerRoutes
-			}
-			answer := read(q.GetRows(), now)
+			answer := f.answerQuery(q, name, now)
 			answer.Name = name
-			if q.GetTimelineSlot() != 0 {
-				f.addTrends(answer, q.GetTimelineSlot(), now)
-			}
-			if watch, wanted := q.GetWatches()[name]; wanted {
-				f.addClusterUse(answer, watch.GetClusters(), now)
-			}
 			out = append(out, answer)
 		}
 	}
 	return out
+}
+
+func (f *fleet) answerQuery(q *trafficpb.Query, name string, now time.Time) (answer *trafficpb.Fleet) {
+	slot := q.GetTimelineSlot()
+	switch {
+	case q.GetRows().GetRoutes():
+		f.applyMoves(q.GetTenant(), name, now)
+		answer = f.answerRoutes(q.GetRows(), now)
+		if slot != 0 {
+			f.addTrends(answer, slot, now)
+		}
+	case slot != 0:
+		answer = f.answerTotals(slot, now)
+	default:
+		answer = f.answer(q.GetRows(), now)
+	}
+	if watch, wanted := q.GetWatches()[name]; wanted {
+		f.addClusterUse(answer, watch.GetClusters(), now)
+	}
+	return answer
 }
 
 // total is the sum of a row over streams or nodes.

@@ -26,5 +26,9 @@ func (s *Service) Routes() []rest.Route {
 			Role: rest.Viewer, Scope: rest.ScopeWithin,
 			Query: rest.ListQuery("fleets", "unhealthy"), Handle: read(s.listTraffic),
 		},
+		{
+			Method: http.MethodGet, Pattern: rest.TenantPath + "/traffic/timeline", Operation: "getTrafficTimeline",
+			Role: rest.Viewer, Scope: rest.ScopeWithin, Query: rest.ReadQuery("fleet"), Handle: read(s.getTimeline),
+		},
 	}
 }

@@ -148,6 +148,7 @@ func (s *Service) ProxyJSON(
 	out.Due = dueOf(st, row)
 	out.Lost = isLost(st, row)
 	out.Restarts = restartsJSON(row)
+	out.Restarting = keepsRestarting(st, row)
 	out.RestartRole = restartRoleJSON(st, row)
 	sync := syncing{revision: out.Due, types: map[string]*fsmpb.TypeReport{}}
 	for _, r := range told.streams {

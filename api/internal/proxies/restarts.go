@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -23,6 +24,12 @@ func restartsJSON(row *fsmpb.Proxy) (out []wire.ProxyRestart) {
 		})
 	}
 	return out
+}
+
+// keepsRestarting reports whether a proxy is in a restart loop, or is set aside because of one.
+func keepsRestarting(st *fsm.State, row *fsmpb.Proxy) bool {
+	f, _ := st.Fleet(row.GetTenant(), row.GetFleet())
+	return rolloutstate.IsSetAside(f, row.GetId()) || fleetstate.IsLooping(f, row, time.Now())
 }
 
 // restartRoleJSON returns the role that the leader has given to a restarting proxy, or nil.

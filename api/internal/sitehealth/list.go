@@ -3,9 +3,9 @@ package sitehealth
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -53,19 +53,20 @@ type siteFleet struct {
 
 // rankedSite is a site with its place in the list.
 type rankedSite struct {
-	rank  int
+	// place is the sort key, and the cursor after the site.
+	place string
 	fleet *siteFleet
 	*explain.Site
 }
 
-func (r rankedSite) key() string { return fmt.Sprint(r.rank, " ", r.fleet.GetName(), " ", r.Host) }
+func (r rankedSite) key() string { return r.place }
 
 func (s *Service) listSites(c *rest.Call, st *fsm.State) (any, error) {
 	t, err := rest.TenantOf(c, st)
 	if err != nil {
 		return nil, err
 	}
-	p, err := c.Page("sites")
+	order, p, err := sitePage(c)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +90,7 @@ func (s *Service) listSites(c *rest.Call, st *fsm.State) (any, error) {
 	}
 	// For a short list, one query to the nodes gives both the order and the figures.
 	long := countRoutes(fleets) > wire.DefaultLimit
-	all, absent, err := s.rankSites(c, st, fleets, long)
+	all, absent, err := s.sortSites(c, st, fleets, order, long)
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +152,7 @@ func (s *Service) rankSites(c *rest.Call, st *fsm.State, fleets []*siteFleet, lo
 	for rank := range len(sitelist.Order{}) {
 		for _, f := range fleets {
 			for _, site := range f.order[rank] {
-				all = append(all, rankedSite{rank, f, site})
+				all = append(all, rankedSite{strconv.Itoa(rank) + " " + f.GetName() + " " + site.Host, f, site})
 			}
 		}
 	}

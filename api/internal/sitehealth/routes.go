@@ -19,7 +19,8 @@ func (s *Service) Routes() []rest.Route {
 		{
 			Method: http.MethodGet, Pattern: rest.TenantPath + "/sites", Operation: "listSites",
 			Role: rest.Viewer, Scope: rest.ScopeWithin,
-			Query: rest.ReadQuery("limit", "cursor", "fleet", "host", "search", "backend", "window"), Handle: read(s.listSites),
+			Query:  rest.ReadQuery("limit", "cursor", "fleet", "host", "search", "backend", "window", "order"),
+			Handle: read(s.listSites),
 		},
 		{
 			Method: http.MethodGet, Pattern: rest.TenantPath + "/stream-routes", Operation: "listStreamRoutes",

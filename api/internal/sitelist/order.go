@@ -40,6 +40,16 @@ func (l *Live) Order(sites []*explain.Site) *Order {
 	return &out
 }
 
+// Load returns the requests per second and the percentage of errors that Site would report. Like Order,
+// it does not need latencies.
+func (l *Live) Load(site *explain.Site) (perSecond, errorPercent float64, measured bool) {
+	x := l.figures(site, site.Statistics, l.Log.Sites[site.Host])
+	if x.ErrorPercent == nil {
+		return 0, 0, false
+	}
+	return x.RequestsPerSecond, *x.ErrorPercent, true
+}
+
 type recentOrder struct {
 	order  *Order
 	window time.Duration

@@ -91,6 +91,7 @@ type Query struct {
 	// Asks for the evidence of the site check in the first of the fleets.
 	Spans []*Span `protobuf:"bytes,6,rep,name=spans,proto3" json:"spans,omitempty"`
 	// If set, routes and request counts get timelines that end with this slot; see traffic.TimelineSlot.
+	// Without Selection.routes, each fleet has only the sum of its listeners; see traffic.TotalsQuery.
 	TimelineSlot int64 `protobuf:"varint,7,opt,name=timeline_slot,json=timelineSlot,proto3" json:"timeline_slot,omitempty"`
 	// The leader's judgements of some of the tenant's fleets, of which the node keeps a copy.
 	Judgements []*Judgement `protobuf:"bytes,8,rep,name=judgements,proto3" json:"judgements,omitempty"`
