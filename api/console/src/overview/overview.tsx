@@ -1,4 +1,4 @@
-// The first page: the problems, the nodes, and the proxies of all fleets that the user may see.
+// The first page: what needs a person, then the traffic, the nodes, and the proxies of all fleets that the user may see.
 import { useEffect } from "preact/hooks";
 import { hasRole, path, query } from "../client/api";
 import { NodeState } from "../cluster/cluster";
@@ -8,7 +8,9 @@ import { MissingMetrics } from "../components/health";
 import { useData, type Data } from "../client/live";
 import { Badge, Command, count, Trouble, useTitle, word } from "../components/parts";
 import { link, parameters, setParameter } from "../client/route";
+import { Approvals } from "./approvals";
 import { StatusCard } from "./status";
+import { TrafficChart } from "./trafficchart";
 import type { Cluster, Fleet, FleetList, ProxyGroupList, Sites, TrafficSummaries, TrafficSummary } from "../wire";
 
 // This page stays open on many screens. It polls instead of following events, so its cost does not
@@ -22,15 +24,20 @@ export function Overview({ tenant }: { tenant: string }) {
   useTitle("Overview");
   // The worst site comes first.
   const { data: sites } = useData<Sites>(query(path("tenants", tenant, "sites"), { limit: 1 }), { once: true, every: trafficMs });
+  const fleetsURL = query(path("tenants", tenant, "fleets"), { order: "attention", limit: detailedFleets });
+  const fleets = useData<FleetList>(fleetsURL, { once: true, every: countsMs, read: readFleets });
+  const awaitingApproval = fleets.data?.items.filter((f) => f.awaits_approval) ?? [];
   return (
     <main class="overview">
       <div class="row">
         <h1>Overview</h1>
         {hasRole("operator", tenant) && <div class="actions"><a class="button" href={link(tenant, "new-site")}>Add site</a></div>}
       </div>
-      <StatusCard tenant={tenant} failing={sites?.items[0]?.traffic.health === "failing"} />
+      <Approvals tenant={tenant} fleets={awaitingApproval} />
+      <StatusCard tenant={tenant} failing={sites?.items[0]?.traffic.health === "failing"} approvals={awaitingApproval.map((f) => f.name)} />
+      <TrafficChart tenant={tenant} />
       <Nodes tenant={tenant} />
-      <Proxies tenant={tenant} />
+      <Proxies tenant={tenant} fleets={fleets} />
     </main>
   );
 }
@@ -71,10 +78,8 @@ function useGroups(tenant: string, by: string, fleet: string, rollingOut: boolea
   return groups;
 }
 
-function Proxies({ tenant }: { tenant: string }) {
+function Proxies({ tenant, fleets: { data: fleetList, error: fleetsError } }: { tenant: string; fleets: Data<FleetList> }) {
   const by = chosenKey(), fleet = parameters.value.get("fleet") ?? "";
-  const fleetsURL = query(path("tenants", tenant, "fleets"), { order: "attention", limit: detailedFleets });
-  const { data: fleetList, error: fleetsError } = useData<FleetList>(fleetsURL, { once: true, every: countsMs, read: readFleets });
   const fleets = fleetList?.items.slice(0, detailedFleets) ?? [];
   const isChosen = (name: string) => !fleet || name === fleet;
   const chosenFleets = fleets.filter((f) => isChosen(f.name));

@@ -32,7 +32,8 @@ export function FleetProxies({ tenant, fleet }: { tenant: string; fleet?: string
   const filters = [...given.filter(([, value]) => value), ...exact];
   const selection = String(new URLSearchParams(filters)), pages = usePages(selection);
   const url = query(path("tenants", tenant, "proxies"), { limit: pageSize, cursor: pages.cursor }) + (selection && "&" + selection);
-  const { data, error } = useData<ProxyList>(url, { fleet, busy: ({ items }) => items.some((p) => p.status === "connected" && p.sync === "pending") });
+  // Restarts cause no events.
+  const { data, error } = useData<ProxyList>(url, { fleet, every: 10_000, busy: ({ items }) => items.some((p) => p.status === "connected" && p.sync === "pending") });
   return (
     <section aria-label="Proxies">
       <div class="row filters">
@@ -86,10 +87,12 @@ function ProxyTable({ tenant, proxies, withFleet }: { tenant: string; proxies: P
 }
 
 export function ProxyState({ proxy }: { proxy: Proxy }) {
-  if (proxy.status !== "connected") return <><Badge state="disconnected" />{proxy.problem && <small> {proxy.problem.detail}</small>}</>;
+  const restarting = proxy.restarting && <> <Badge state="suspect">keeps restarting</Badge></>;
+  if (proxy.status !== "connected") return <><Badge state="disconnected" />{restarting}{proxy.problem && <small> {proxy.problem.detail}</small>}</>;
   return (
     <>
       <Badge state={proxy.sync} />
+      {restarting}
       {proxy.waiting_for && <small> waiting for {proxy.waiting_for}</small>}
       {proxy.duplicate_id && <> <Badge state="shared">duplicate ID</Badge></>}
     </>

@@ -1,5 +1,5 @@
 // Recent failed and slow requests. Their texts come from strangers: none becomes markup or a link.
-import { useRef, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { get, hasRole, mayChange, path, query } from "../client/api";
 import { ChoiceFilter, Filter } from "../components/form";
 import { Advice, MissingNodes, repeated } from "../components/health";
@@ -7,6 +7,7 @@ import { useData } from "../client/live";
 import { Badge, Command, count, Panel, Trouble, useTitle, word } from "../components/parts";
 import { link, parameters } from "../client/route";
 import { Rows } from "../components/rows";
+import { PauseButton, usePause } from "./pause";
 import { duration } from "./siteparts";
 import { formatDateTime, formatTime } from "../components/time";
 import type { FleetList, LoggedRequest, RequestLog } from "../wire";
@@ -39,15 +40,14 @@ export function Requests({ tenant }: { tenant: string }) {
   const merged = all.filter((f) => f.revision && (!filters.client || mayChange(tenant, f.name))).sort((a, b) => b.proxies - a.proxies).slice(0, mostFleets);
   const skipped = fleet ? 0 : all.filter((f) => f.revision && f.proxies && !merged.includes(f)).length;
   const { url, data, error } = useLogs(tenant, fleet ? [fleet] : merged.map((f) => f.name), { ...filters, limit: mostRequests });
-  const [paused, setPaused] = useState(false), shown = useRef({ url, data });
-  if (!paused || shown.current.url !== url || !shown.current.data) shown.current = { url, data };
+  const log = usePause(url, data);
   const { host, ...flags } = { ...filters, fleet: fleet || (all.length > 1 ? "FLEET" : "") } as Record<string, string>;
   const command = ["ecpctl logs", host && word(host), ...Object.entries(flags).map(([name, value]) => value && `--${name.replace("_", "-")} ${word(value)}`)];
   return (
     <main>
       <div class="row">
         <h1>Requests</h1>
-        <div class="actions"><button type="button" onClick={() => setPaused(!paused)}>{paused ? "Resume" : "Pause"}</button></div>
+        <div class="actions"><PauseButton list={log} /></div>
       </div>
       <p class="hint">Failed and slow requests, newest first. Other requests are not logged.</p>
       <div class="fields">
@@ -62,19 +62,20 @@ export function Requests({ tenant }: { tenant: string }) {
       <Trouble error={error ?? noFleets} />
       {!fleet && (skipped > 0 || list?.next) && <p><Badge state="absent">Partial:</Badge> this covers {count(merged.length, "fleet")}. Choose a fleet to search another.</p>}
       {list && !url && <p>{filters.client ? "Searching by client address needs the operator role for a fleet with a configuration." : "No fleet has a configuration yet."}</p>}
-      {shown.current.data && <Log tenant={tenant} logs={shown.current.data} limit={mostRequests} hosts />}
+      {log.shown && <div class="log" {...log.listeners}><Log tenant={tenant} logs={log.shown} limit={mostRequests} hosts /></div>}
       <Command text={command.filter(Boolean).join(" ")} />
     </main>
   );
 }
 
 export function RecentRequests({ tenant, fleet, host, since }: { tenant: string; fleet: string; host: string; since: string }) {
-  const limit = 8, { data, error } = useLogs(tenant, [fleet], { host, since, limit });
+  const limit = 8, { url, data, error } = useLogs(tenant, [fleet], { host, since, limit });
+  const log = usePause(url, data);
   return (
     <section aria-label="Failed and slow requests">
-      <div class="row"><h2>Failed and slow requests</h2><div class="actions"><a href={query(link(tenant, "requests"), { fleet, host })}>Search all</a></div></div>
+      <div class="row"><h2>Failed and slow requests</h2><div class="actions"><PauseButton list={log} /><a href={query(link(tenant, "requests"), { fleet, host })}>Search all</a></div></div>
       <Trouble error={error} />
-      {data && <Log tenant={tenant} logs={data} limit={limit} hosts={host.includes("*") || host.startsWith(":")} />}
+      {log.shown && <div class="log" {...log.listeners}><Log tenant={tenant} logs={log.shown} limit={limit} hosts={host.includes("*") || host.startsWith(":")} /></div>}
     </section>
   );
 }

@@ -1,10 +1,12 @@
-// The Sites page: every hostname that the tenant's fleets serve, worst first.
+// The Sites page: every hostname that the tenant's fleets serve, by default worst first.
+import { useRef } from "preact/hooks";
 import { hasRole, path, query } from "../client/api";
 import { figure, MissingNodes, severity, useLive } from "../components/health";
 import { Badge, Command, count, few, Pager, Trouble, usePages, useTitle } from "../components/parts";
 import { link } from "../client/route";
 import { searched, SearchField } from "../components/search";
 import { Backends, Certificate, chosenWindow, duration, Gaps, percent, Protection, SiteHealth, siteName, WindowChoice } from "./siteparts";
+import { CannotSort, chosenOrder, SiteHeading } from "./siteorder";
 import { StatusCard } from "../overview/status";
 import { Streams, useStreams } from "./streams";
 import { Table } from "../components/table";
@@ -14,8 +16,13 @@ const pageSize = 50;
 
 export function Sites({ tenant }: { tenant: string }) {
   useTitle("Sites");
-  const search = searched(), window = chosenWindow(), pages = usePages(search + "\n" + window);
-  const { data, error } = useLive<SiteList>(query(path("tenants", tenant, "sites"), { search, window, limit: pageSize, cursor: pages.cursor }));
+  const search = searched(), window = chosenWindow(), order = chosenOrder(), pages = usePages([search, window, order].join("\n"));
+  const { data: latest, error } = useLive<SiteList>(query(path("tenants", tenant, "sites"), { search, window, order, limit: pageSize, cursor: pages.cursor }));
+  // The table stays while another order loads, so that the heading keeps the focus.
+  const previous = useRef({ search, tenant, data: latest });
+  const isReloading = !latest && !error && previous.current.search === search && previous.current.tenant === tenant;
+  if (!isReloading) previous.current = { search, tenant, data: latest };
+  const { data } = previous.current;
   const sites = data?.items ?? [], operator = hasRole("operator", tenant);
   const streamPages = usePages(search + "\n" + window);
   const streams = useStreams(tenant, search, streamPages);
@@ -40,7 +47,7 @@ export function Sites({ tenant }: { tenant: string }) {
       {troubledStreams > 0 && sites.length > 0 && (
         <p><Badge state="degraded">{count(troubledStreams, "TCP, TLS or UDP route has", "TCP, TLS or UDP routes have")} problems</Badge>, listed below the sites.</p>
       )}
-      <Trouble error={error} />
+      {order && error?.code === "invalid_parameter" ? <CannotSort /> : <Trouble error={error} />}
       <MissingNodes missing={data?.missing} />
       {data?.truncated && <p><Badge state="absent">Some sites are not listed:</Badge> the configuration of {few(data.truncated)} is too large.</p>}
       {isNew && <NoSites tenant={tenant} operator={operator} />}
@@ -50,15 +57,16 @@ export function Sites({ tenant }: { tenant: string }) {
         <Table class="sites">
           <thead>
             <tr>
-              <th>Site</th><th>Health</th><th class="number">Req/s</th><th class="number">Errors</th><th class="number">p50 / p99</th>
-              <th>Backends</th><th>Certificate</th><th>Protection</th>
+              <SiteHeading order="name">Site</SiteHeading><SiteHeading order="">Health</SiteHeading>
+              <SiteHeading order="traffic">Req/s</SiteHeading><SiteHeading order="errors">Errors</SiteHeading>
+              <th class="number">p50 / p99</th><th>Backends</th><th>Certificate</th><th>Protection</th>
             </tr>
           </thead>
           <tbody>{sites.map((s) => <Row key={s.fleet + "/" + s.host} tenant={tenant} site={s} partial={!!data!.missing.length} />)}</tbody>
         </Table>
       )}
       <Gaps of={sites} />
-      <Pager pages={pages} next={data?.next} />
+      <Pager pages={pages} next={latest?.next} />
       {!isNew && <Command text="ecpctl sites" />}
       <Streams tenant={tenant} streams={error ? { ...streams, error: undefined } : streams} pages={streamPages} />
     </main>

@@ -1,0 +1,47 @@
+// The rollouts that wait for a person. Each links to its fleet, which shows the change and has the button.
+import { ArrowRight } from "lucide-preact";
+import { useRef } from "preact/hooks";
+import { mayChange } from "../client/api";
+import { link } from "../client/route";
+import { useKeptFocus } from "../components/keepfocus";
+import { Ago, count, withoutOverrides } from "../components/parts";
+import type { Fleet } from "../wire";
+
+export function Approvals({ tenant, fleets }: { tenant: string; fleets: Fleet[] }) {
+  const card = useRef<HTMLElement>(null);
+  useKeptFocus(card);
+  if (!fleets.length) return null;
+  return (
+    <section ref={card} class="card approvals" aria-label="Approvals">
+      <h2>{count(fleets.length, "rollout awaits", "rollouts await")} approval</h2>
+      <ul>
+        {fleets.map((fleet) => (
+          <Waiting key={fleet.name} tenant={tenant} fleet={fleet} />
+        ))}
+      </ul>
+    </section>
+  );
+}
+
+function Waiting({ tenant, fleet: { name, revision, changed } }: { tenant: string; fleet: Fleet }) {
+  const action = mayChange(tenant, name) ? "Review" : "View";
+  const subject = `revision ${revision} of fleet ${name}`;
+  return (
+    <li>
+      <div>
+        <h3>{changed?.message ? withoutOverrides(changed.message) : `A change to ${name}`}</h3>
+        <small>
+          Revision {revision} of fleet {name}
+          {changed && (
+            <>
+              , by {withoutOverrides(changed.by)}, <Ago at={changed.at} />
+            </>
+          )}
+        </small>
+      </div>
+      <a class="button main" href={link(tenant, "fleets", name)} aria-label={`${action} ${subject}`}>
+        {action} <ArrowRight size={16} aria-hidden="true" />
+      </a>
+    </li>
+  );
+}
