@@ -103,7 +103,7 @@ func TestConsoleAnnouncesProblems(t *testing.T) {
 		return "";
 	})()`)
 	b.press("Overview")
-	b.shows(".checkup li", "^. critical A site is failing: shop.test connection refused SiteFailing ecpctl sites shop.test")
+	b.shows(".checkup li", "^critical A site is failing: shop.test connection refused SiteFailing ecpctl sites shop.test")
 	const announced = "main [aria-live=assertive]"
 	b.shows(announced, "^$")
 	b.putFocusOn(".checkup li a")
@@ -122,8 +122,8 @@ func TestConsoleAnnouncesProblems(t *testing.T) {
 	b.does("keep the focus in the card", `document.activeElement.closest(".checkup") ? "" : document.activeElement.tagName`)
 
 	b.does("list the proxies", `location.hash = "#/default/proxies", ""`)
-	b.shows("tbody tr:nth-child(1)", "synced . keeps restarting")
-	b.shows("tbody tr:nth-child(2)", "disconnected . keeps restarting")
+	b.shows("tbody tr:nth-child(1)", "synced keeps restarting")
+	b.shows("tbody tr:nth-child(2)", "disconnected keeps restarting")
 	b.shows("tbody tr:nth-child(3)", "synced –")
 }
 

@@ -5,6 +5,7 @@ import { get, path, query } from "../client/api";
 import { useData, type Data } from "../client/live";
 import { backendName } from "./names";
 import { Command, Trouble, word } from "../components/parts";
+import { figure } from "../components/health";
 import { mountPlot } from "../components/plot";
 import { parameters, setParameter } from "../client/route";
 import { Table } from "../components/table";
@@ -143,7 +144,14 @@ export function Chart({ title, span, times, lines, marks = [] }: { title: string
       hooks: { draw: [(u) => drawMarks(u, marks, soft())] },
       axes: [{ ...axis, space: 100 }, { ...axis, size: 60 }],
       legend: { markers: { dash: (_, i) => (i > 1 ? "dashed" : "solid") } },
-      series: [{ label: `Time (${zoneName()})` }, ...lines.map((l, i) => ({ label: l.name, stroke: l.bad ? bad : color, width: 2, dash: i ? [6, 4] : [] }))],
+      // Without a pointer, the legend shows the newest values.
+      series: [
+        { label: "Time", value: (_, __, ___, at) => (times.length ? formatDateTime(times.at(at ?? -1)!) : zoneName()) },
+        ...lines.map((l, i): uPlot.Series => ({
+          label: l.name, stroke: l.bad ? bad : color, width: 2, dash: i ? [6, 4] : [],
+          value: (_, __, ___, at) => figure(l.values.at(at ?? -1) ?? undefined),
+        })),
+      ],
     }, JSON.parse(data));
   }, [data, span, String(marks)]);
   return <figure class="card"><figcaption>{title}</figcaption><div class="chart" ref={place} /></figure>;
