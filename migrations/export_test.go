@@ -2,6 +2,7 @@ package migrations
 
 import (
 	"context"
+	"io/fs"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -17,3 +18,6 @@ func ApplyThrough(ctx context.Context, conn *pgx.Conn, version int) (int, error)
 
 // RestrictFunctionsSQL is the statement that the deployment's files must repeat.
 const RestrictFunctionsSQL = restrictFunctionsSQL
+
+// Load returns the migrations in other files than the embedded ones.
+func Load(from fs.FS) ([]Migration, error) { return load(from) }

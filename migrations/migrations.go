@@ -24,7 +24,7 @@ type Migration struct {
 	Version int
 	Name    string
 	SQL     string
-	// Checksum is the SHA-256 of the SQL, in hex.
+	// Checksum is the SHA-256 of the SQL, in hex. Both have LF line endings.
 	Checksum string
 }
 
@@ -42,14 +42,26 @@ func load(from fs.FS) ([]Migration, error) {
 		if n, err := strconv.Atoi(number); err != nil || n != i+1 {
 			return nil, fmt.Errorf("migration %s: expected sequence number %d", file, i+1)
 		}
-		sql, err := fs.ReadFile(from, file)
+		raw, err := fs.ReadFile(from, file)
 		if err != nil {
 			return nil, err
 		}
-		sum := sha256.Sum256(sql)
-		all = append(all, Migration{Version: i + 1, Name: name, SQL: string(sql), Checksum: hex.EncodeToString(sum[:])})
+		sql := strings.ReplaceAll(string(raw), "\r\n", "\n")
+		all = append(all, Migration{Version: i + 1, Name: name, SQL: sql, Checksum: checksum(sql)})
 	}
 	return all, nil
+}
+
+func checksum(sql string) string {
+	sum := sha256.Sum256([]byte(sql))
+	return hex.EncodeToString(sum[:])
+}
+
+// hasChecksum reports whether a stored checksum is that of the migration. Earlier releases stored the
+// checksum of the SQL with CRLF if Git had converted their source. Such a row is never rewritten,
+// because those nodes may still be running.
+func (m Migration) hasChecksum(stored string) bool {
+	return stored == m.Checksum || stored == checksum(strings.ReplaceAll(m.SQL, "\n", "\r\n"))
 }
 
 // begin opens the transaction of one migration. Only one runs at a time: its lock belongs to the
@@ -125,7 +137,7 @@ func missing(all []Migration, done map[int]string) (*Migration, error) {
 		switch sum, ok := done[m.Version]; {
 		case !ok:
 			return &all[i], nil
-		case sum != m.Checksum:
+		case !m.hasChecksum(sum):
 			return nil, fmt.Errorf("checksum mismatch: migration %d (%s) in the database differs from the one in this binary",
 				m.Version, m.Name)
 		}
