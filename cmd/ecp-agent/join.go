@@ -23,6 +23,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/host"
 	"github.com/org/envoy-control-plane/cmd/internal/loopback"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/envoy/systemca"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
 
@@ -159,6 +160,9 @@ func (j *joining) prepare(ctx context.Context) error {
 	}
 	if j.spec, err = agent.Prepare(ctx, j.config, j.layout); err == nil {
 		j.warnIfUnsupported(j.spec.Version)
+		if warning := systemca.Check(os.DirFS("/")); warning != "" {
+			fmt.Fprintf(j.errOut, "warning: %s\n", warning)
+		}
 	}
 	return err
 }

@@ -11,11 +11,8 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/systemca"
 )
-
-// systemCAFile is the CA bundle on Debian, Ubuntu and Alpine, and in Envoy's images. Envoy cannot
-// find the system's bundle by itself.
-const systemCAFile = "/etc/ssl/certs/ca-certificates.crt"
 
 func (g *generator) downstreamTLS(l *listener, uses *usage) *corev3.TransportSocket {
 	config := &tlsv3.DownstreamTlsContext{CommonTlsContext: commonTLS(uses, l.secrets...)}
@@ -60,7 +57,7 @@ func (g *generator) upstreamTLS(p *tlsPolicy, protocol string, gw *gateway, uses
 	}
 	validation := &tlsv3.CertificateValidationContext{TrustedCa: g.inlineCA(p.ca), MatchTypedSubjectAltNames: subjectAltNames(p)}
 	if p.ca == nil {
-		validation.TrustedCa = &corev3.DataSource{Specifier: &corev3.DataSource_Filename{Filename: systemCAFile}}
+		validation.TrustedCa = &corev3.DataSource{Specifier: &corev3.DataSource_Filename{Filename: systemca.File}}
 	}
 	config.CommonTlsContext.ValidationContextType = &tlsv3.CommonTlsContext_ValidationContext{ValidationContext: validation}
 	return g.tlsSocket(config)

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/org/envoy-control-plane/internal/envoy/systemca"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
@@ -250,7 +251,8 @@ func (r *Request) setRejection(v []byte) error {
 			if n < 0 {
 				return protowire.ParseError(n)
 			}
-			r.RejectText = strings.ToValidUTF8(string(t[:min(len(t), MaxRejectText)]), "\uFFFD")
+			text := systemca.ExplainRejection(string(t[:min(len(t), MaxRejectText)]))
+			r.RejectText = strings.ToValidUTF8(text[:min(len(text), MaxRejectText)], "\uFFFD")
 		}
 		if n = protowire.ConsumeFieldValue(num, typ, b); n < 0 {
 			return protowire.ParseError(n)

@@ -37,11 +37,11 @@ var binaries = map[string]struct{ allow, deny []string }{
 		allow: []string{
 			"./api/envoyfile", "./api/wire", "./internal/atomicfile", "./cmd/build", "./cmd/ecp-agent", "./cmd/internal/manifest",
 			"./cmd/internal/printable", "./deploy/bootstrap", "./deploy/packages/agent", "./internal/agent/agentapi", "./internal/envoy/sdsfile",
-			"./internal/envoy/sdshash", "./internal/hostmem",
+			"./internal/envoy/sdshash", "./internal/envoy/systemca", "./internal/hostmem",
 			"./internal/gateway/credentials",
 			"./internal/gateway/kinds", "./internal/gateway/policyapi", "./internal/envoy/xdscluster", "./internal/wait",
 			"./internal/probe/probename", "./cmd/internal/loopback", "./cmd/internal/inputfile",
-			"github.com/spf13", "go.yaml.in/yaml", "sigs.k8s.io/yaml", "golang.org/x/sys",
+			"github.com/spf13", "go.yaml.in/yaml", "sigs.k8s.io/yaml", "golang.org/x/sys", "golang.org/x/text",
 			"google.golang.org/protobuf/encoding/protowire", "google.golang.org/protobuf/internal",
 		},
 		deny: []string{"testing", "net/http/httptest"},

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/internal/envoy/sdsfile"
+	"github.com/org/envoy-control-plane/internal/envoy/systemca"
 	"github.com/org/envoy-control-plane/internal/probe/probename"
 )
 
@@ -101,6 +102,7 @@ func (r *Rejections) observe(stats map[string]uint64, log Log, now time.Time) (c
 		if u.rejected > last.count {
 			// Without a log line, the rejection is known only to be later than the previous check.
 			at, reason := log.lastMatch(k.log)
+			reason = systemca.ExplainRejection(reason)
 			last.at, last.reason = slices.MaxFunc([]time.Time{at, r.checked}, time.Time.Compare), cmp.Or(reason, last.reason)
 		}
 		last.count = u.rejected
