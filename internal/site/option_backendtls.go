@@ -73,7 +73,10 @@ func (p *Plan) writeBackendTLS(to object) error {
 	}
 	p.edit(id, func(o object) {
 		delete(o, "spec")
-		at(o, "data")["ca.crt"] = in.BackendCA
+		// Checkouts of the same file on Windows and on Linux differ in their line endings.
+		if stored := get[string](o, "data", "ca.crt"); !slices.Equal(strings.Fields(stored), strings.Fields(in.BackendCA)) {
+			at(o, "data")["ca.crt"] = in.BackendCA
+		}
 	})
 	tls["caCertificateRefs"] = []object{{"group": "", "kind": "ConfigMap", "name": p.after.name("")}}
 	return nil

@@ -208,6 +208,23 @@ func TestTargetsWithTLS(t *testing.T) {
 	}
 }
 
+func TestLineEndingsOfBackendCAAreNoChange(t *testing.T) {
+	const lf, crlf = `-----BEGIN CERTIFICATE-----\nAAAA\n`, `-----BEGIN CERTIFICATE-----\r\nAAAA\r\n`
+	for first, second := range map[string]string{lf: crlf, crlf: lf} {
+		f := newFleet(t)
+		f.patch(`{"targets":["https://app.test"],"backend_ca":"` + first + `"}`)
+		original := maps.Clone(f.stored)
+		f.patch(`{"backend_ca":"` + second + `"}`)
+		if !maps.EqualFunc(f.stored, original, slices.Equal) {
+			t.Errorf("%s has replaced %s", second, first)
+		}
+		f.patch(`{"backend_ca":"` + second + `BBBB"}`)
+		if maps.EqualFunc(f.stored, original, slices.Equal) {
+			t.Error("another CA was not stored")
+		}
+	}
+}
+
 // FuzzOptions checks that the spec of an accepted patch can be sent again, and changes nothing.
 func FuzzOptions(f *testing.F) {
 	f.Add("::ffff:10.0.0.1", "HTTP://[::1]/a%20b", "5/h", "10 mib", "/a?b")
