@@ -1,6 +1,6 @@
 // Package inputfile reads the files that a user names, with a limit, so that a wrong name such as that
-// of a device or a disk image causes an error instead of exhausting the memory. Its functions are safe
-// for concurrent use.
+// of a device or a disk image causes an error instead of exhausting the memory. It returns text
+// as UTF-8; see [Decode]. Its functions are safe for concurrent use.
 package inputfile
 
 import (
@@ -21,9 +21,15 @@ const (
 	chunkBytes = 32 << 10
 )
 
-// Read is like [os.ReadFile] for a file that holds one value. The limit is well above that of a
+// Read is like [os.ReadFile] for a text file that holds one value. The limit is well above that of a
 // request, because only a part of the file may be sent.
 func Read(path string) ([]byte, error) {
+	raw, err := ReadOpaque(path)
+	return Decode(raw), err
+}
+
+// ReadOpaque is like [Read] for a value that must stay the same bytes, such as a signing secret.
+func ReadOpaque(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -45,7 +51,8 @@ func ReadDocuments(path string) ([]byte, error) {
 // ReadDocumentsFrom is like [ReadDocuments] for an open file or a stream. Text may have any
 // size, because most of a config dump or a rendered chart is skipped.
 func ReadDocumentsFrom(name string, r io.Reader) ([]byte, error) {
-	return read(name, r, math.MaxInt64)
+	raw, err := read(name, r, math.MaxInt64)
+	return Decode(raw), err
 }
 
 // read collects chunks, so that refusing an input takes no more memory than the limit.
@@ -57,7 +64,11 @@ func read(name string, r io.Reader, limit int64) ([]byte, error) {
 		n, err := io.ReadFull(r, chunk)
 		chunks = append(chunks, chunk[:n])
 		size += int64(n)
-		if bytes.IndexByte(chunk[:n], 0) >= 0 { // documents are never binary
+		nul := []byte{0}
+		if isUTF16(chunks[0]) {
+			nul = []byte{0, 0, 0} // two other characters can have two zero bytes in a row
+		}
+		if bytes.Contains(chunk[:n], nul) { // documents are never binary
 			limit = maxValueBytes
 		}
 		switch {

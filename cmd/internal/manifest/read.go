@@ -47,11 +47,18 @@ type Reader struct {
 	warnings *[]wire.FieldError
 }
 
-// Read reads files, directories and standard input. Finding no document at all is an error.
+// Read reads files, directories and standard input. Paths may have wildcards. Finding no document at
+// all is an error.
 func (r Reader) Read(paths []string) ([]Document, error) {
 	var docs []Document
 	var errs []error
+	var expanded []string
 	for _, path := range paths {
+		matches, err := inputfile.Expand(path)
+		expanded = append(expanded, matches...)
+		errs = append(errs, err)
+	}
+	for _, path := range expanded {
 		files, err := r.files(path)
 		errs = append(errs, err)
 		for _, file := range files {

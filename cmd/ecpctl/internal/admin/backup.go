@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/internal/advice"
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
 // BackupCommand returns the command "ecpctl backup".
@@ -58,9 +58,9 @@ backup. An existing file is only overwritten with --force.`,
 	return cmd
 }
 
-// saveFile calls write with a temporary file, syncs the file, and renames it to path.
+// saveFile calls write with a temporary file, syncs and closes the file, and renames it to path.
 func saveFile(path string, write func(*os.File) error) error {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
+	f, err := atomicfile.CreateTemp(path, 0o600)
 	if err != nil {
 		return err
 	}
@@ -69,10 +69,10 @@ func saveFile(path string, write func(*os.File) error) error {
 	if err := write(f); err != nil {
 		return err
 	}
-	if err := f.Sync(); err != nil {
+	if err := errors.Join(f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	return os.Rename(f.Name(), path)
+	return atomicfile.Rename(f.Name(), path)
 }
 
 // verifyBackup lets a node read the file. That node may have other keys than the node that made the backup: only the

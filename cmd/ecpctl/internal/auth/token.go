@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
 const (
@@ -122,9 +124,19 @@ func createToken(ctx context.Context, env *cli.Env, g *grant, bound bool) error 
 		return err
 	}
 	if g.to != "" {
-		return os.WriteFile(g.to, []byte(made["token"]+"\n"), 0o600)
+		return saveToken(g.to, made["token"])
 	}
 	return env.Show(made, func(t *cli.Table) { t.Line("%s", made["token"]) })
+}
+
+// saveToken writes a token to a private file. On Unix it writes in place, since the file may be a pipe
+// or a mount.
+func saveToken(path, token string) error {
+	write := os.WriteFile
+	if runtime.GOOS == "windows" { // where os.WriteFile ignores the mode
+		write = atomicfile.Write
+	}
+	return write(path, []byte(token+"\n"), 0o600)
 }
 
 // orderToken has the cluster make the token.
@@ -184,7 +196,7 @@ func signToken(env *cli.Env, g *grant, tenant string, expires time.Time, secret 
 func (g *grant) secret() ([]byte, error) {
 	secret := os.Getenv("JWT_SECRET")
 	if file := cmp.Or(g.secretFile, os.Getenv("JWT_SECRET_FILE")); file != "" {
-		raw, err := inputfile.Read(file)
+		raw, err := inputfile.ReadOpaque(file)
 		if err != nil {
 			return nil, err
 		}

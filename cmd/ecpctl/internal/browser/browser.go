@@ -119,13 +119,16 @@ func listen(uri string) (*Redirect, error) {
 	if u.Hostname() == "localhost" {
 		if ln, err := net.Listen("tcp", net.JoinHostPort("::1", port)); err == nil {
 			r.listeners = append(r.listeners, ln)
-		} else if errors.Is(err, syscall.EADDRINUSE) {
+		} else if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, windowsAddressInUse) {
 			r.Close()
 			return nil, err
 		}
 	}
 	return r, nil
 }
+
+// windowsAddressInUse is WSAEADDRINUSE, which does not match [syscall.EADDRINUSE].
+const windowsAddressInUse = syscall.Errno(10048)
 
 // Close stops listening.
 func (r *Redirect) Close() {

@@ -302,7 +302,7 @@ func readAuthorities(file string) (*x509.CertPool, error) {
 		return nil, err
 	}
 	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM([]byte(strings.TrimPrefix(string(raw), "\ufeff"))) {
+	if !pool.AppendCertsFromPEM(raw) {
 		return nil, fmt.Errorf("%s contains no PEM certificate", file)
 	}
 	return pool, nil
@@ -320,7 +320,7 @@ func (env *Env) bearer() (string, error) {
 	if err != nil {
 		return "", Misuse("%s: %w", env.origin("token-file"), err)
 	}
-	return strings.TrimSpace(strings.TrimPrefix(string(raw), "\ufeff")), nil
+	return strings.TrimSpace(string(raw)), nil
 }
 
 // TenantGiven reports whether the user has named a tenant, in any way. Otherwise, permissions apply

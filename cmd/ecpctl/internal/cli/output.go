@@ -130,7 +130,15 @@ func (env *Env) ShowDeleted(what string, d *wire.Deleted, err error) error {
 
 // UsesColour reports whether standard output is a terminal with colours.
 func (env *Env) UsesColour() bool {
-	return os.Getenv("NO_COLOR") == "" && terminal(env.Out) != nil
+	return os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb" && ansiTerminal(env.Out) != nil
+}
+
+// ansiTerminal is like terminal, but returns nil for a console that would print escape sequences as text.
+func ansiTerminal(stream any) *os.File {
+	if f := terminal(stream); f != nil && enableEscapes(f) {
+		return f
+	}
+	return nil
 }
 
 // ShowOne prints one item; as a table it has one row.
@@ -170,7 +178,7 @@ func CollectUpTo[T any](items iter.Seq2[T, error], limit int) ([]T, error) {
 
 // Progress shows a line on a terminal, in place of the one before.
 func (env *Env) Progress(line string) {
-	if f := terminal(env.err); f != nil {
+	if f := ansiTerminal(env.err); f != nil {
 		_, _ = fmt.Fprintf(f, "\r\x1b[K%s", line)
 	}
 }

@@ -16,6 +16,9 @@ import (
 // inputPollInterval is the pause between two checks for an answer.
 const inputPollInterval = 50 * time.Millisecond
 
+// enableEscapes has nothing to do, because terminals always interpret escape sequences.
+func enableEscapes(*os.File) bool { return true }
+
 // isForeground reports whether the process may read from a terminal without being suspended. Job
 // control applies only to the controlling terminal, and the call fails for any other.
 func isForeground(tty *os.File) bool {

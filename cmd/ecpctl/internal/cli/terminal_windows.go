@@ -8,6 +8,17 @@ import (
 	"golang.org/x/sys/windows"
 )
 
+// enableEscapes makes a console interpret escape sequences, and reports whether it can. Only Windows
+// Terminal does so by default.
+func enableEscapes(console *os.File) bool {
+	handle := windows.Handle(console.Fd())
+	var mode uint32
+	if err := windows.GetConsoleMode(handle, &mode); err != nil {
+		return false
+	}
+	return windows.SetConsoleMode(handle, mode|windows.ENABLE_PROCESSED_OUTPUT|windows.ENABLE_VIRTUAL_TERMINAL_PROCESSING) == nil
+}
+
 // isForeground is always true, because Windows has no job control.
 func isForeground(*os.File) bool { return true }
 

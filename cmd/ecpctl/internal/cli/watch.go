@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 
@@ -60,7 +59,7 @@ func (env *Env) printFrame(write func(*Table)) error {
 	write(t)
 	_ = t.Flush() // a buffer cannot fail
 	text := frame.String() + "\n"
-	if f, ok := env.Out.(*os.File); ok {
+	if f := ansiTerminal(env.Out); f != nil {
 		if width, height, err := term.GetSize(int(f.Fd())); err == nil && width > 0 && height > 2 {
 			text = "\x1b[H\x1b[2J" + fitScreen(frame.String(), width, height)
 		}

@@ -161,9 +161,9 @@ func (s Store) Resolve(path string) string {
 	return filepath.Join(filepath.Dir(s.Path), path)
 }
 
-// ExpandHome replaces a leading "~/" with the user's home directory.
+// ExpandHome replaces a leading "~/", or "~\" on Windows, with the user's home directory.
 func ExpandHome(path string) string {
-	if rest, ok := strings.CutPrefix(path, "~/"); ok {
+	if rest, ok := strings.CutPrefix(filepath.ToSlash(path), "~/"); ok {
 		if home, err := os.UserHomeDir(); err == nil {
 			return filepath.Join(home, rest)
 		}

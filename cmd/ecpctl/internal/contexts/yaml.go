@@ -55,13 +55,9 @@ func parse(raw []byte) (*Config, error) {
 	return config, nil
 }
 
-// normalize removes a byte order mark and carriage returns, and expands tabs in indentation, which
-// YAML forbids. It leaves UTF-16 to the YAML library.
+// normalize removes carriage returns, and expands tabs in indentation, which YAML forbids.
 func normalize(raw []byte) []byte {
-	if bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff")) {
-		return raw
-	}
-	raw = bytes.ReplaceAll(bytes.TrimPrefix(raw, []byte("\ufeff")), []byte("\r\n"), []byte("\n"))
+	raw = bytes.ReplaceAll(raw, []byte("\r\n"), []byte("\n"))
 	return indentTabs.ReplaceAllFunc(raw, func(indent []byte) []byte {
 		return bytes.ReplaceAll(indent, []byte("\t"), []byte("    "))
 	})

@@ -105,7 +105,7 @@ func ImportCommand(env *cli.Env) *cobra.Command {
 		if err := bootstrap.WriteFile(m.out, m.options, m.material); err != nil {
 			return fmt.Errorf("the configuration was imported, but the bootstrap was not written: %w", err)
 		}
-		env.Say("envoy -c %s    # proxy %s", wire.ShellWord(m.out), cli.Clean(m.options.Proxy))
+		env.Say("envoy -c %s    # proxy %s", cli.PathWord(m.out), cli.Clean(m.options.Proxy))
 		return nil
 	}
 	return cmd

@@ -228,7 +228,7 @@ func writeBootstrap(ctx context.Context, env *cli.Env, o bootstrap.Options, issu
 		if err != nil {
 			return err
 		}
-		env.Say("envoy -c %s", path)
+		env.Say("envoy -c %s", cli.PathWord(path))
 		env.Note("to use the directory elsewhere, copy it and run: cd DIRECTORY && envoy -c %s", bootstrap.Portable)
 		return nil
 	}
@@ -265,7 +265,7 @@ func grpcBootstrap(env *cli.Env, o bootstrap.Options, issue *issuing) error {
 	if err != nil {
 		return err
 	}
-	env.Say("export GRPC_XDS_BOOTSTRAP=%s", path)
+	env.Say("export GRPC_XDS_BOOTSTRAP=%s", cli.PathWord(path))
 	env.Note("to use the directory elsewhere, copy it and run: cd DIRECTORY && export GRPC_XDS_BOOTSTRAP=%s", bootstrap.PortableGRPC)
 	return nil
 }

@@ -72,7 +72,7 @@ func (f credentialFlags) read() (out wire.Credential, ignored []string, err erro
 		if failure != nil {
 			err = cli.Misuse("%s: %w", flag, failure)
 		}
-		return strings.TrimPrefix(string(text), "\ufeff")
+		return string(text)
 	}
 	out.CA, out.Cert, out.Key = read("--credential-ca", f.ca), read("--cert", f.cert), read("--key", f.key)
 	text := read("--credential-file", f.file)

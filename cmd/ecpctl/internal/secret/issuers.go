@@ -135,7 +135,7 @@ func (f *bindingFlags) read() (*wire.ExternalAccount, error) {
 	if err != nil {
 		return nil, cli.Misuse("--eab-key-file: %w", err)
 	}
-	return &wire.ExternalAccount{KID: f.kid, Key: strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff"))}, nil
+	return &wire.ExternalAccount{KID: f.kid, Key: strings.TrimSpace(string(text))}, nil
 }
 
 // keepUnnamed sets a value to the old one if its flag is not given.

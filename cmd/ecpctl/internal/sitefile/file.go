@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
 	"github.com/org/envoy-control-plane/internal/site"
 )
@@ -43,9 +45,16 @@ type position struct {
 
 // Read reads a site file, or stdin for the path "-". The names in it are relative to its directory.
 func Read(path string, stdin io.Reader) (*File, error) {
+	paths, err := inputfile.Expand(path)
+	if err != nil {
+		return nil, err
+	}
+	if len(paths) > 1 {
+		return nil, fmt.Errorf("%s matches %d files, but -f takes one site file", path, len(paths))
+	}
+	path = paths[0]
 	name := path
 	var text []byte
-	var err error
 	if path == "-" {
 		name = "stdin"
 		text, err = readLimited(name, stdin)
@@ -68,6 +77,9 @@ func Read(path string, stdin io.Reader) (*File, error) {
 }
 
 func readFile(path string) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && info.IsDir() { // Windows reports "Incorrect function"
+		return nil, &fs.PathError{Op: "read", Path: path, Err: syscall.EISDIR}
+	}
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
@@ -82,7 +83,7 @@ func parse(name string, text []byte, readFile func(name string) ([]byte, error))
 	p.flags.StringSliceVar(&p.values.targets, keyTargets, nil, "")
 	p.flags.StringSliceVar(&p.values.without, keyWithout, nil, "")
 	p.flags.BoolVar(&p.values.remove, keyDelete, false, "")
-	if root := p.root(toUTF8(text)); root != nil {
+	if root := p.root(inputfile.Decode(text)); root != nil {
 		p.readTop(root)
 	}
 	if err := p.err(); err != nil {
@@ -283,6 +284,7 @@ func (p *parser) content(key, name string, line int) string {
 	}
 	content, err := p.readFile(name)
 	if err == nil {
+		content = inputfile.Decode(content)
 		err = CheckContent(name, content)
 	} else if cause, ok := errors.AsType[*fs.PathError](err); ok && key != "backend-ca" {
 		err = cause.Err // the name may be the secret itself

@@ -2,31 +2,11 @@ package sitefile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"io"
-	"unicode/utf16"
 
 	"go.yaml.in/yaml/v3"
 )
-
-// toUTF8 removes a byte order mark, and converts UTF-16, which PowerShell writes for "export > FILE".
-func toUTF8(text []byte) []byte {
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(text, []byte{0xff, 0xfe}):
-		order = binary.LittleEndian
-	case bytes.HasPrefix(text, []byte{0xfe, 0xff}):
-		order = binary.BigEndian
-	default:
-		return bytes.TrimPrefix(text, []byte("\ufeff"))
-	}
-	units := make([]uint16, 0, len(text)/2)
-	for i := 2; i+1 < len(text); i += 2 {
-		units = append(units, order.Uint16(text[i:]))
-	}
-	return []byte(string(utf16.Decode(units)))
-}
 
 // documents returns the roots of the YAML documents that are not empty.
 func documents(text []byte) (roots []*yaml.Node, _ error) {
