@@ -8,6 +8,7 @@ import (
 	"hash/crc64"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -120,6 +121,9 @@ func TestSnapshotThatDoesNotHoldIsRemoved(t *testing.T) {
 
 // Snapshots that could not be finished on a full disk must not stay there.
 func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has /dev/full")
+	}
 	dir := t.TempDir()
 	s := open(t, dir)
 	one := take(t, s, 5)

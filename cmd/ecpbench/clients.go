@@ -2,17 +2,14 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 )
 
 // proxyCounts is what happened to the proxies of a client process since its previous answer.
@@ -108,15 +105,6 @@ func newClients(o *options, nodes []string, process, processes int) (*clients, e
 	}
 	set.all = own
 	return c, set.certify(o.authorities)
-}
-
-// choosePortOnConnect lets connections to different nodes share a source port.
-func choosePortOnConnect(_, _ string, socket syscall.RawConn) error {
-	var failed error
-	err := socket.Control(func(fd uintptr) {
-		failed = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1)
-	})
-	return errors.Join(err, failed)
 }
 
 func (c *clients) do(ctx context.Context, o *options, line command) (a answer, err error) {

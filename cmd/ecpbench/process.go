@@ -6,15 +6,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/org/envoy-control-plane/internal/wait"
 )
@@ -233,22 +230,3 @@ func readWritten(pid int) (written uint64, err error) {
 type traffic struct{ down, up uint64 }
 
 func (t traffic) since(o traffic) traffic { return traffic{t.down - o.down, t.up - o.up} }
-
-func readTraffic(conn *net.TCPConn) (t traffic, err error) {
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return t, fmt.Errorf("read traffic: %w", err)
-	}
-	var info *unix.TCPInfo
-	var errInfo error
-	err = raw.Control(func(fd uintptr) {
-		info, errInfo = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-	})
-	if err == nil {
-		err = errInfo
-	}
-	if err != nil {
-		return t, fmt.Errorf("read traffic: %w", err)
-	}
-	return traffic{down: info.Bytes_received, up: info.Bytes_acked}, nil
-}

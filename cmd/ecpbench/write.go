@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os/exec"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -254,7 +253,7 @@ func useCores(n int) (stop func(), err error) {
 	}
 	for range n {
 		cmd := exec.Command("/bin/sh", "-c", "while :; do :; done")
-		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+		cmd.SysProcAttr = killedWithParent()
 		if err := cmd.Start(); err != nil {
 			stop()
 			return nil, fmt.Errorf("start a busy process: %w", err)

@@ -1,2 +1,3 @@
-// Package pty gives tests a pseudo-terminal, so that they can act as a person. It works only on Linux.
+// Package pty gives tests a pseudo-terminal, so that they can act as a person. On other systems than
+// Linux, it skips the test.
 package pty

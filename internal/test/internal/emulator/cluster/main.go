@@ -1,3 +1,5 @@
+//go:build linux
+
 // Command cluster runs an empty emulated Kubernetes cluster until it is interrupted. It writes a
 // script that runs a command, or a shell, in the cluster's network. `make kubernetes-cluster` starts it.
 package main

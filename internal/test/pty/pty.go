@@ -7,8 +7,6 @@ import (
 	"sync"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/org/envoy-control-plane/deploy/testkit"
 )
 
@@ -27,24 +25,8 @@ type Terminal struct {
 // Open returns a terminal that is closed when the test ends. It is nobody's controlling terminal.
 func Open(t testing.TB) *Terminal {
 	t.Helper()
-	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &Terminal{t: t, user: os.NewFile(uintptr(fd), "ptmx")}
-	t.Cleanup(func() { _ = p.user.Close() })
-	if err := unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0); err != nil {
-		t.Fatal(err)
-	}
-	number, err := unix.IoctlGetUint32(fd, unix.TIOCGPTN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p.File, err = os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = p.File.Close() })
+	p := &Terminal{t: t}
+	p.open()
 	go p.record()
 	return p
 }
