@@ -323,6 +323,11 @@ lint: $(GOLANGCI_LINT) $(BUF) $(CONSOLE_LIBRARIES) $(CONSOLE_TYPES) ## Check for
 	$(GO) mod tidy -diff
 	cd $(CONFORMANCE) && $(GOLANGCI_LINT) run && $(GO) mod tidy -diff
 
+# Compiling without linking is the cheapest complete type check. make soak-platforms runs the program.
+.PHONY: windows-check
+windows-check: ## Type-check ecpctl for Windows
+	@GOOS=windows GOARCH=amd64 $(LAZY_GC) $(COMPILE) ./cmd/ecpctl
+
 .PHONY: api-check
 api-check: $(GOTESTSUM) ## Check that the Go API is compatible with earlier releases; needs the git history
 	@$(FULL_TEST) -run TestGoAPICompatibility ./deploy/released

@@ -20,7 +20,7 @@ jobs:
       - id: list
         shell: bash
         run: |
-          parts="$(make soak-parts | jq -Rnc '[inputs] - ["node-test", "soak-ingress-nginx"]')"
+          parts="$(make soak-parts | jq -Rnc '[inputs] - ["node-test", "soak-ingress-nginx", "soak-platforms"]')"
           echo "parts=$parts" >> "$GITHUB_OUTPUT"
 
   soak:
@@ -45,10 +45,14 @@ jobs:
           restore-keys: tools-full-
       - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true .ci/run ${{ matrix.part }}
 
-  # This part needs the nginx modules of Debian 12, and creates namespaces.
-  ingress-nginx:
+  # These parts need the nginx modules or the Wine of Debian 12, and create namespaces.
+  debian:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [soak-ingress-nginx, soak-platforms]
     container:
       image: golang:1.26-bookworm
       options: --privileged
@@ -58,4 +62,4 @@ jobs:
           git config --global --add safe.directory "$PWD"
           apt-get update
           apt-get install --yes --no-install-recommends python3-pip
-          .ci/run soak-ingress-nginx
+          .ci/run ${{ matrix.part }}

@@ -3,7 +3,7 @@
 
 # Together, these parts run every package, with the costly tests.
 PACKAGE_PARTS := $(addprefix soak-,packages api cluster-1 rollout fsm-1 sitecheck kubernetes ecpbench \
-  e2e-1 e2e-2 e2e-3 gateway deployment controller statefulset faults-1 faults-2 faults-3 ingress-nginx)
+  e2e-1 e2e-2 e2e-3 gateway deployment controller statefulset faults-1 faults-2 faults-3 ingress-nginx platforms)
 
 # These parts share the schedules of the cluster's simulation, and the cases of fsm's property tests.
 # Each starts at another seed.
@@ -30,7 +30,7 @@ $(SEEDED_PARTS): export ECP_SEED := $(SOAK_SEED)
 $(SEEDED_PARTS): export RAPID_SEED := $(SOAK_SEED)
 $(SEEDED_PARTS): SCHEDULES = 20000
 $(SEEDED_PARTS): soak-seed build envoy $(GOTESTSUM)
-$(filter-out soak-ingress-nginx,$(PACKAGE_PARTS)): test-tools
+$(filter-out soak-ingress-nginx soak-platforms,$(PACKAGE_PARTS)): test-tools
 $(RACE_PARTS): $(COMPILER)
 
 soak-seed:
@@ -42,7 +42,8 @@ SOAK_TEST = ECP_SOAK=1 ECP_SOAK_PERCENT=$$((100 * $(SCHEDULES) / 20000)) \
   $(TEST) $(FULL) -p 1 -parallel 2 -timeout 24h
 
 # These packages have parts of their own.
-SOAKED_APART := ./api ./api/% ./cluster ./cluster/rollout ./internal/traffic/sitecheck ./internal/kubernetes/% ./cmd/ecpbench
+SOAKED_APART := ./api ./api/% ./cluster ./cluster/rollout ./internal/traffic/sitecheck ./internal/kubernetes/% ./cmd/ecpbench \
+  ./internal/test/platforms
 
 soak-packages:
 	@$(SOAK_TEST) $(filter-out $(SOAKED_APART),$(OTHER_PACKAGES))
@@ -107,6 +108,10 @@ soak-statefulset:
 
 soak-ingress-nginx:
 	@$(INGRESS_NGINX_TEST)
+
+# This cross-builds the programs, runs ecpctl under Wine, and runs an arm64 node under QEMU.
+soak-platforms:
+	@$(LAZY_GC) $(SOAK_TEST) ./internal/test/platforms
 
 # All untagged tests run under the race detector, with the counts of make test-race.
 SOAK_RACE_TEST = $(RACE_TEST) -parallel 4 -timeout 1h
