@@ -59,7 +59,7 @@ func (b *browser) searchFor(modifier kb.Modifier, text string) {
 func TestConsoleNavigation(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, "")
-	c.ecpctl(0, "", "expose", "shop.example.com", "--to", "10.1.2.3:3000", "--fleet", "edge")
+	c.ecpctl(0, "", "expose", "shop.example.com", "10.1.2.3:3000", "--no-tls", "--fleet", "edge")
 	b := openConsole(t, c.nodes[0].URL())
 	b.hasTitle("Overview")
 
@@ -121,7 +121,7 @@ func TestConsoleNavigation(t *testing.T) {
 func TestConsoleSearch(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, "")
-	c.ecpctl(0, "", "expose", "shop.example.com", "--to", "10.1.2.3:3000", "--fleet", "edge")
+	c.ecpctl(0, "", "expose", "shop.example.com", "10.1.2.3:3000", "--no-tls", "--fleet", "edge")
 	c.ecpctl(0, `{"@type": type.googleapis.com/envoy.config.cluster.v3.Cluster, name: web}`, "apply", "-f", "-", "--fleet", "shop")
 	for i := range 7 {
 		c.ecpctl(0, "", "endpoints", "put", fmt.Sprint("cart-", i), "10.0.0.1:80")
