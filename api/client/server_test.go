@@ -451,6 +451,12 @@ func readDocuments(t *testing.T, c *client.Client) {
 	if _, err := c.ProbeSite(ctx, "edge", "a.test"); client.CodeOf(err) != wire.CodeNoProbe {
 		t.Errorf("without a proxy, the probe gives %v", err)
 	}
+	if other, err := c.ExportSitesOnly(ctx, "edge", []string{"b.test", "*.b.test"}); err != nil || len(other.Set.Only) != 2 || len(other.Set.Sites) != 0 {
+		t.Errorf("the export of other hostnames is %+v: %v", other, err)
+	}
+	if _, err := c.PutSites(ctx, "edge", wire.SiteSet{Only: []string{}, Sites: []wire.SiteEntry{}}, client.SiteSetOptions{}); client.CodeOf(err) != wire.CodeInvalid {
+		t.Errorf("an empty only gives %v", err)
+	}
 	exported, err := c.ExportSites(ctx, "edge")
 	if err != nil || len(exported.Set.Sites) != 1 {
 		t.Fatalf("the export is %+v: %v", exported, err)

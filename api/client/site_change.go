@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -34,7 +35,7 @@ func (c *Client) ProbeSite(ctx context.Context, fleet, host string) (*wire.SiteP
 // SiteSetOptions holds the options for applying a [wire.SiteSet].
 type SiteSetOptions struct {
 	SiteOptions
-	// Prune deletes the sites of `ecpctl expose` that the set does not list.
+	// Prune deletes the sites of `ecpctl expose` that the set does not list, within its field Only.
 	Prune bool
 }
 
@@ -64,6 +65,13 @@ func (c *Client) sendSites(ctx context.Context, method, path string, in wire.Sit
 // ExportSites returns the settings of the sites that `ecpctl expose` manages, without their secrets.
 func (c *Client) ExportSites(ctx context.Context, fleet string) (*wire.SiteExport, error) {
 	return send[wire.SiteExport](ctx, c, http.MethodGet, c.ofTenant("fleets", fleet, "sites"), nil, nil)
+}
+
+// ExportSitesOnly is like [Client.ExportSites], but returns a set that is limited to some hostnames; see
+// [wire.SiteSet.Only].
+func (c *Client) ExportSitesOnly(ctx context.Context, fleet string, only []string) (*wire.SiteExport, error) {
+	query := url.Values{"only": {strings.Join(only, ",")}}
+	return send[wire.SiteExport](ctx, c, http.MethodGet, c.ofTenant("fleets", fleet, "sites"), query, nil)
 }
 
 func (c *Client) changeSite(ctx context.Context, method, fleet, host string, in any, o SiteOptions) (*wire.SiteChanged, error) {

@@ -168,6 +168,15 @@ func harms(t *testing.T) []harm {
 			{"putSites", "", set(`"service":"db"`), reportedOnRequest},
 			{"changeFleet", "", `{"upsert":[` + eds("own", "db") + `]}`, reportedOnRequest},
 		}},
+		{"moved OIDC provider", wire.CodeProviderMoved, func(r *rig) {
+			r.exposeWithProvider("other.example.com", "https://mock.test/t", "")
+			r.exposeWithProvider("other.example.com", "https://id.test/t", "")
+		}, []harmfulWrite{
+			{"patchSite", "", `{"compress":true,` + providerAt("https://mock.test/t") + "}", reportedOnRequest},
+			{"putSites", "", "{" + providerAt("https://mock.test/t") + "," + set(`"service":"web"`)[1:], reportedOnRequest},
+			{"changeFleet", "", "{" + providerAt("https://mock.test/t") + "}", reportedOnRequest},
+			{"rollbackFleet", "", `{"to":2}`, reportedOnRequest},
+		}},
 		{"preference without localities", wire.CodePreferenceIneffective, func(*rig) {}, []harmfulWrite{
 			{"patchSite", "", `{"prefer":"zone"}`, reportedOnRequest},
 			{"putSites", "", set(`"service":"web","prefer":"region"`), reportedOnRequest},

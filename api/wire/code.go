@@ -49,6 +49,7 @@ const (
 	CodeWouldGrow           Code = "would_grow"            // the fleet's configuration would become much larger; force allows it
 	CodeWouldOpen           Code = "would_open"            // a site would lose access control that its entry does not name in without
 	CodeWouldPrune          Code = "would_prune"           // a set of sites would prune all sites, or both add and prune some
+	CodeOutsideOnly         Code = "outside_only"          // a set of sites reaches beyond its key "only"
 	CodeWouldShrink         Code = "would_shrink"          // the fleet would lose most of its listeners, clusters or routes; force allows it
 	CodeBackendUnreachable  Code = "backend_unreachable"   // a proxy could not use a new backend, although the previous one works; probe=off allows the change
 	CodeProtectionRemoved   Code = "protection_removed"    // the change removes a path's protection without naming it; only probe=refuse or the fleet's probe mode refuses that
@@ -114,6 +115,7 @@ const (
 	CodeCredentialExposed     Code = "credential_exposed"     // a header value that viewers can read seems to be a credential
 	CodeUnusableEndpoints     Code = "unusable_endpoints"     // Envoy will reject the endpoints
 	CodeSharedService         Code = "shared_service"         // a fleet starts to use a service that another fleet uses, or whose operator wrote it
+	CodeProviderMoved         Code = "provider_moved"         // an OIDC provider's endpoints move to another host
 	CodePreferenceIneffective Code = "preference_ineffective" // a preference for the nearest endpoints has no effect, or works badly
 	CodeChangeQueued          Code = "change_queued"          // a new revision waits until an overdue rollout has baked
 	CodePauseEnded            Code = "pause_ended"            // a new revision also rolls out the change of a paused rollout
@@ -178,7 +180,7 @@ func (c Code) Status() int {
 		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,
 		CodeRegistrationFailed, CodeGeneratedResource, CodeEnrolmentDisabled, CodeLoginDisabled, CodeProfileRunning,
 		CodeMachinesNotReady, CodeUpgradeRunning, CodeNoUpgrade,
-		CodeSiteEdited, CodeHostInUse, CodeWouldOpen, CodeWouldPrune:
+		CodeSiteEdited, CodeHostInUse, CodeWouldOpen, CodeWouldPrune, CodeOutsideOnly, CodeProviderMoved:
 		return http.StatusConflict
 	case CodeWrongNode:
 		return http.StatusMisdirectedRequest

@@ -11,6 +11,10 @@ const None = "none"
 // SiteSet describes the sites of a fleet, as a site file does.
 type SiteSet struct {
 	SiteChangeOptions
+	// Only limits the set to some hostnames, wildcards and :PORT names, so that several sets can share a
+	// fleet. *.x covers every name below x. Such a set cannot change the settings of an existing Gateway.
+	// Nil is no limit, and an empty list is an error. Older nodes refuse the field.
+	Only []string `json:"only,omitzero"`
 	// Bind, AccessLog and TrustedProxies apply to the Gateways of the listed sites. Empty fields keep
 	// their values.
 	Bind           string   `json:"bind,omitempty"`
@@ -62,7 +66,8 @@ type SitesChanged struct {
 	Unchanged int           `json:"unchanged"`
 	// Gateways has the changes to the settings that sites share.
 	Gateways []GatewayChange `json:"gateways,omitempty"`
-	// Unlisted names the sites of `ecpctl expose` that the set omits, and that were not pruned.
+	// Unlisted names the sites of `ecpctl expose` that the set omits, and that were not pruned. It has
+	// none that are outside [SiteSet.Only].
 	Unlisted []string `json:"unlisted,omitempty"`
 	// Notices are advice about the set as a whole.
 	Notices []FieldError `json:"notices,omitempty"`

@@ -158,6 +158,14 @@ func (d *document) listensOn(ports ...uint16) bool {
 	})
 }
 
+// siteLabel returns the label of the site that the document, which may be nil, is part of, or "".
+func (d *document) siteLabel() string {
+	if d == nil || d.Kind == "Gateway" {
+		return ""
+	}
+	return cmp.Or(d.Metadata.Labels[wire.LabelExpose], d.Metadata.Labels[policyapi.LabelExposePolicy])
+}
+
 // isManaged reports whether the document was created for a site. d may be nil.
 func (d *document) isManaged() bool {
 	return d != nil && d.Metadata.Labels[wire.LabelExpose] != ""

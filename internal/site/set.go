@@ -15,7 +15,7 @@ import (
 type Set struct {
 	// Sites has passed [NormalizeSet].
 	Sites *wire.SiteSet
-	// Prune deletes the sites that are not listed.
+	// Prune deletes the sites that are not listed, unless they are outside the set's field only.
 	Prune bool
 	// Template has the fields that all changes share: the fleet, the flags and the level.
 	Template Change
@@ -52,7 +52,7 @@ type SetPlan struct {
 	Members   []*Member
 	Documents []Document
 	Delete    []string
-	// Unlisted has the sites that the set neither lists nor prunes.
+	// Unlisted has the sites within its field only that the set neither lists nor prunes.
 	Unlisted []string
 	// Gateways and Notices are about the settings that the sites share.
 	Gateways []wire.GatewayChange
@@ -111,7 +111,7 @@ func (s *Set) Plan(stored map[string][]byte) (*SetPlan, []wire.FieldError) {
 			errs = append(errs, m.Locate(err))
 		}
 	}
-	if errs != nil {
+	if errs = append(errs, p.checkOtherSites()...); errs != nil {
 		return nil, errs
 	}
 	if err := p.writeShared(); err != nil {
@@ -127,10 +127,17 @@ func (p *SetPlan) compare() (members []*Member, errs []wire.FieldError) {
 	var added []string
 	listed := map[string]bool{}
 	kept := 0
+	only := p.set.only()
+	isOutside := false
 	for i := range p.set.Sites.Sites {
 		entry := &p.set.Sites.Sites[i]
 		m := p.newMember(entry.Host, entry, i)
 		listed[entry.Host] = true
+		if err := only.checkMember(m); err != nil {
+			errs = append(errs, m.Locate(err))
+			isOutside = true
+			continue
+		}
 		if entry.Delete {
 			if m.previous != nil {
 				deletions = append(deletions, m)
@@ -147,13 +154,20 @@ func (p *SetPlan) compare() (members []*Member, errs []wire.FieldError) {
 			members = append(members, m)
 		}
 	}
-	p.Unlisted = slices.DeleteFunc(Hosts(maps.Keys(p.stored), p.documents.lookup), func(host string) bool { return listed[host] })
+	if isOutside { // the guards of pruning would count the wrong sites
+		return nil, errs
+	}
+	p.Unlisted = slices.DeleteFunc(only.hosts(Hosts(maps.Keys(p.stored), p.documents.lookup)), func(host string) bool { return listed[host] })
 	if p.set.Prune {
-		if err := checkPrune(p.Unlisted, added, kept); err != nil {
+		if err := checkPrune(p.Unlisted, added, kept, only); err != nil {
 			return nil, append(errs, fieldError(err))
 		}
 		for _, host := range p.Unlisted {
-			deletions = append(deletions, p.newMember(host, nil, -1))
+			m := p.newMember(host, nil, -1)
+			if err := only.checkMember(m); err != nil {
+				errs = append(errs, m.Locate(err))
+			}
+			deletions = append(deletions, m)
 		}
 		p.Unlisted = nil
 	}
@@ -279,6 +293,12 @@ func (p *SetPlan) writeShared() error {
 		plan := c.newPlan(p.documents)
 		plan.companions = labels
 		plan.gateway = plan.before.listenerSet().gateway()
+		if p.set.only() != nil && p.stored[plan.gateway] != nil {
+			if err := plan.before.checkSharedRepeated(patch); err != nil {
+				return err
+			}
+			continue
+		}
 		if err := runSteps(plan.checkLevel, plan.writeGatewaySettings); err != nil {
 			return err
 		}

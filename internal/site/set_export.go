@@ -9,24 +9,30 @@ import (
 )
 
 // Export returns the set that changes nothing in a fleet, and warnings about whatever it cannot express.
-// state must have an issuer only if the set needs to name it.
-func Export(fleet string, ids iter.Seq[string], documents Lookup, state func(host string) State) (wire.SiteSet, []wire.FieldError) {
-	e := &exporter{set: wire.SiteSet{Sites: []wire.SiteEntry{}}}
+// state must have an issuer only if the set needs to name it. A limited set has no shared settings, which
+// it could not change.
+func Export(fleet string, ids iter.Seq[string], documents Lookup, only Only, state func(host string) State) (wire.SiteSet, []wire.FieldError) {
+	e := &exporter{set: wire.SiteSet{Only: only, Sites: []wire.SiteEntry{}}}
 	var specs []*wire.SiteSpec
-	for _, host := range Hosts(ids, documents) {
+	for _, host := range only.hosts(Hosts(ids, documents)) {
 		s, known := site{host, documents}, state(host)
 		spec := Read(host, documents, known.Managed)
 		spec.BasicAuthUser = known.Users
 		if IsAutomatic(spec) {
 			spec.TLS.Issuer = known.Issuer
 		}
+		if err := only.checkStoredAliases(fleet, host, spec); err != nil {
+			e.warn(EntryPath(len(e.set.Sites), "alias"), "the file cannot be applied yet, because %v", err)
+		}
 		e.warnOfEdits(s, spec, fleet)
 		e.set.Sites = append(e.set.Sites, wire.SiteEntry{Host: host, SiteSpec: s.withoutDefaults(*spec)})
 		specs = append(specs, spec)
 	}
-	e.addShared(specs)
+	if only == nil {
+		e.addShared(specs)
+	}
 	if len(specs) > MaxSites {
-		e.warn("sites", "the fleet has %d sites, but one file can have at most %d; split the file, and apply its parts without pruning", len(specs), MaxSites)
+		e.warn("sites", `the export has %d sites, but one file can have at most %d; export several files, each with its own "only"`, len(specs), MaxSites)
 	}
 	return e.set, e.warnings
 }

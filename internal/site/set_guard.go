@@ -272,16 +272,20 @@ const maxNamedSites = 5
 
 // checkPrune refuses to delete unlisted sites if the set looks like a mistake. kept counts the sites that it
 // lists without deleting them, and added has the new ones among those.
-func checkPrune(unlisted, added []string, kept int) error {
+func checkPrune(unlisted, added []string, kept int, only Only) error {
+	others := ""
+	if only == nil {
+		others = `if those belong to other files, name this file's hostnames in the top-level key "only"; otherwise `
+	}
 	switch {
 	case len(unlisted) == 0:
 		return nil
 	case kept == 0:
 		return refuse(wire.CodeWouldPrune, PathPrune, "no site is listed, so pruning would delete all of them: %s; "+
-			"if you mean it, list each with delete: true", nameSome(unlisted))
+			"%slist each with delete: true if you mean it", nameSome(unlisted), others)
 	case len(added) > 0:
 		return refuse(wire.CodeWouldPrune, PathPrune, "adding %s while pruning %s looks like a mistyped hostname; "+
-			"correct it, or if you mean it, list each old site with delete: true", nameSome(added), nameSome(unlisted))
+			"%scorrect the name, or if you mean it, list each old site with delete: true", nameSome(added), nameSome(unlisted), others)
 	}
 	return nil
 }

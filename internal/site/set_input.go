@@ -10,7 +10,7 @@ import (
 )
 
 // MaxSites is the number of sites in one site file. More get invalid_argument, and belong in several
-// fleets, or in several files that are applied without --prune.
+// fleets, or in several files that each have the key only.
 const MaxSites = 1000
 
 // PathPrune is the path of the errors about the sites that a set would prune.
@@ -27,10 +27,13 @@ func EntryPath(index int, field string) string {
 // NormalizeSet is like [Normalize], for a set of sites.
 func NormalizeSet(set *wire.SiteSet) (errs []wire.FieldError) {
 	if len(set.Sites) > MaxSites {
-		detail := fmt.Sprintf("must have at most %d sites, not %d; use several fleets, or several files without pruning", MaxSites, len(set.Sites))
+		detail := fmt.Sprintf(`must have at most %d sites, not %d; use several fleets, or several files with the key "only"`, MaxSites, len(set.Sites))
 		return []wire.FieldError{{Code: wire.CodeInvalid, Path: "sites", Detail: detail}}
 	}
-	errs = normalizeShared(set)
+	if set.Only != nil {
+		set.Only, errs = ParseOnly(set.Only)
+	}
+	errs = append(errs, normalizeShared(set)...)
 	owners := map[string]string{}
 	for i := range set.Sites {
 		for _, e := range normalizeEntry(&set.Sites[i], owners) {

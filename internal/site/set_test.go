@@ -18,12 +18,13 @@ type setFleet struct {
 	t      *testing.T
 	stored map[string][]byte
 	prune  bool
+	force  bool
 }
 
 // try applies a set, which is given as JSON, and returns its errors as "CODE PATH: DETAIL".
 func (f *setFleet) try(body string) string {
 	f.t.Helper()
-	set := &Set{Sites: &wire.SiteSet{}, Prune: f.prune, Template: Change{Fleet: "edge"}, State: func(string) State { return State{} }}
+	set := &Set{Sites: &wire.SiteSet{}, Prune: f.prune, Template: Change{Fleet: "edge", Force: f.force}, State: func(string) State { return State{} }}
 	if err := json.Unmarshal([]byte(body), set.Sites); err != nil {
 		f.t.Fatalf("%s: %v", body, err)
 	}
@@ -261,7 +262,7 @@ func TestExportWarnsOfEditsAndKeepsThem(t *testing.T) {
 	f.stored["BackendTrafficPolicy/default/own"] = []byte(`{"kind":"BackendTrafficPolicy","metadata":{"namespace":"default","name":"own"},` +
 		`"spec":{"targetRefs":[{"group":"gateway.networking.k8s.io","kind":"HTTPRoute","name":"a.test"}]}}`)
 	before := maps.Clone(f.stored)
-	set, warnings := Export("edge", maps.Keys(before), func(id string) []byte { return before[id] }, func(string) State { return State{} })
+	set, warnings := Export("edge", maps.Keys(before), func(id string) []byte { return before[id] }, nil, func(string) State { return State{} })
 	if len(warnings) != 1 || warnings[0].Path != "sites[0].targets" || !set.Sites[0].Compress {
 		t.Errorf("the export is %+v, with the warnings %v", set, warnings)
 	}

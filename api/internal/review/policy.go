@@ -52,11 +52,20 @@ var checks = [...]check{
 	{find: (*Review).unusableEndpoints, policy: onRequest},
 	{find: (*Review).ineffectivePreferences, policy: onRequest},
 	{find: (*Review).sharedServices, policy: onRequest},
+	{find: (*Review).movedProviders, policy: evenWithoutProbes},
 }
 
 // onRequest is the policy for every new finding. Released clients fail on notices that they do not know.
 func onRequest(r *Review) action {
 	if r.WantsAll() {
+		return report
+	}
+	return skip
+}
+
+// evenWithoutProbes is like onRequest, but probe=off does not hide the finding from a write to a fleet.
+func evenWithoutProbes(r *Review) action {
+	if r.intent.AllFindings && r.change.Fleet != "" {
 		return report
 	}
 	return skip

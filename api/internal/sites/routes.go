@@ -23,7 +23,7 @@ func (s *Service) Routes() []rest.Route {
 		},
 		{
 			Method: http.MethodGet, Pattern: rest.FleetPath + "/sites", Operation: "exportSites",
-			Role: rest.Viewer, Scope: rest.ScopeFleet, Query: rest.ReadQuery(), Handle: read(s.exportSites),
+			Role: rest.Viewer, Scope: rest.ScopeFleet, Query: append(rest.ReadQuery(), "only"), Handle: read(s.exportSites),
 		},
 		{
 			Method: http.MethodPut, Pattern: rest.FleetPath + "/sites", Operation: "putSites",

@@ -93,6 +93,9 @@ func decodeSiteSet(raw []byte) (*wire.SiteSet, *decode.Decoder) {
 	if !d.Present("sites") && len(d.Errors) == 0 {
 		d.Fail(wire.CodeInvalid, "sites", "a list of sites is required")
 	}
+	if d.Present(site.PathOnly) && in.Only == nil { // null must not lift the limit
+		in.Only = []string{}
+	}
 	if len(d.Errors) == 0 {
 		errs := site.NormalizeSet(in)
 		d.Errors = errs[:min(len(errs), decode.MaxErrors)]

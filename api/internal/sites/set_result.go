@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/org/envoy-control-plane/api/internal/certificates"
 	"github.com/org/envoy-control-plane/api/internal/fleetstate"
@@ -113,15 +114,32 @@ func (s *Service) exportSites(c *rest.Call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	only, err := queryOnly(c)
+	if err != nil {
+		return nil, err
+	}
 	rev, _ := st.Revision(f.GetTenant(), f.GetName(), 0)
 	states := s.siteStates(st, f.GetTenant(), rev)
 	stored := storedDocuments(rev)
 	out := wire.SiteExport{Tenant: f.GetTenant(), Fleet: f.GetName(), Revision: f.GetRevision()}
 	lookup := func(id string) []byte { return stored[id] }
-	out.Set, out.Warnings = site.Export(f.GetName(), maps.Keys(stored), lookup, func(host string) site.State {
+	out.Set, out.Warnings = site.Export(f.GetName(), maps.Keys(stored), lookup, only, func(host string) site.State {
 		state := states(host)
 		state.Issuer = certificates.ExplicitIssuer(st, f.GetTenant(), host)
 		return state
 	})
 	return out, nil
+}
+
+// queryOnly returns the hostnames in the parameter only, or nil if the request lacks it.
+func queryOnly(c *rest.Call) (site.Only, error) {
+	if !c.Query.Has("only") {
+		return nil, nil
+	}
+	items := strings.Split(strings.Join(c.Query["only"], ","), ",")
+	only, errs := site.ParseOnly(items)
+	if errs != nil {
+		return nil, problem.InvalidParameter("only", "%s", errs[0].Detail)
+	}
+	return only, nil
 }

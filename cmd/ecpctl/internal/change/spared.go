@@ -26,7 +26,7 @@ func noteSparedSites(ctx context.Context, env *cli.Env, c *client.Client, f *Fla
 		delete(spared, documentID(d.Raw))
 	}
 	if hosts := site.Hosts(maps.Keys(spared), func(id string) []byte { return spared[id] }); len(hosts) > 0 {
-		env.Note(`--prune spares %s of expose: %s; to prune those too, keep them in a site file (see "ecpctl sites apply --help")`,
+		env.Note(`--prune spares %s of expose: %s; to prune those too, keep them in a site file, with the key "only" if the fleet has several (see "ecpctl sites apply --help")`,
 			cli.Plural(len(hosts), "site"), cli.NameSome(hosts))
 	}
 }

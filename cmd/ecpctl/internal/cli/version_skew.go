@@ -30,7 +30,7 @@ func newerParts() []string {
 	return []string{
 		PartCreate, PartForce, PartServerName,
 		"query.content", "query.deleted", "query.dry_run", "query.interval", "query.issuer", "query.keep",
-		"query.part", "query.proxy", "query.revision",
+		"query.only", "query.part", "query.proxy", "query.revision",
 		// The settings of a fleet.
 		"settings.changes", "settings.probe", "settings.site_check", "settings.strategy",
 		// Change sets.

@@ -72,6 +72,16 @@ func (e *exposure) releaseCertificate(ctx context.Context) error {
 	}
 	err := e.ReleaseCertificate(ctx, tenant{e.c})
 	e.sayActions()
+	if client.CodeOf(err) == wire.CodeForbidden {
+		unused := certificatesOnlyIn(e.Host, e.Result.Previous, e.Result.Spec)
+		if len(unused) == 0 { // an earlier run has changed the site
+			unused = []string{e.Host}
+		}
+		notice := stillRenewed(unused)
+		e.Result.Notices = append(e.Result.Notices, notice)
+		e.Advise([]wire.FieldError{notice})
+		return nil
+	}
 	if err == nil {
 		return nil
 	}

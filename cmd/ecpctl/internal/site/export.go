@@ -1,6 +1,7 @@
 package site
 
 import (
+	"context"
 	"io"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 
 func sitesExport(env *cli.Env) *cobra.Command {
 	var fleet string
+	var only []string
 	cmd := &cobra.Command{
 		Use:   "export",
 		Short: "Print a fleet's sites as a site file",
@@ -25,15 +27,22 @@ that file changes nothing. With -o json, it is the same file in JSON.
 The file has no default values and no secrets. It lists the users of a login, who keep their passwords,
 and omits OIDC client secrets, which then stay as they are. A warning on standard error names each
 setting that the file cannot express, because the site's documents have been edited.`,
-		Example: `  ecpctl sites export --fleet edge > sites.yaml`,
-		Args:    cli.NoArguments,
+		Example: `  ecpctl sites export --fleet edge > sites.yaml
+  ecpctl sites export --fleet edge --only 'shop.example.com,*.shop.example.com'`,
+		Args: cli.NoArguments,
 	}
 	cli.AddDefaultedFleetFlag(cmd, &fleet, "fleet to export")
+	cmd.Flags().StringSliceVar(&only, "only", nil, "write a file that is limited to these `HOSTS`, without the shared keys")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		if cmd.Flags().Changed("only") {
+			if err := normalizeOnly(&only); err != nil {
+				return err
+			}
+		}
 		if err := env.DefaultFleet(cmd.Context(), c, &fleet); err != nil {
 			return err
 		}
-		export, err := c.ExportSites(cmd.Context(), fleet)
+		export, err := exportSites(cmd.Context(), c, fleet, only)
 		if err != nil {
 			return err
 		}
@@ -48,6 +57,27 @@ setting that the file cannot express, because the site's documents have been edi
 		return err
 	})
 	return cmd
+}
+
+// exportSites exports all sites if only is empty.
+func exportSites(ctx context.Context, c *client.Client, fleet string, only []string) (*wire.SiteExport, error) {
+	if len(only) == 0 {
+		return c.ExportSites(ctx, fleet)
+	}
+	return c.ExportSitesOnly(ctx, fleet, only)
+}
+
+// normalizeOnly validates the flag --only, so that only an older node refuses it.
+func normalizeOnly(items *[]string) error {
+	for i, item := range *items {
+		(*items)[i] = strings.TrimSpace(item)
+	}
+	only, errs := site.ParseOnly(*items)
+	if errs != nil {
+		return cli.Misuse("--only: %s", errs[0].Detail)
+	}
+	*items = only
+	return nil
 }
 
 // noteCredentials names the headers that make an export unfit for version control.

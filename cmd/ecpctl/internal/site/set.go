@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
@@ -103,6 +104,7 @@ func (r *setRun) preview(ctx context.Context) error {
 		// Like "ecpctl diff", this shows the difference although applying it needs --force.
 		options.Force = true
 		if tried, err = r.send(ctx, r.file.Set, options); err == nil {
+			r.Note("%s", r.onlyHint())
 			r.Note("applying this file needs --force: %s", cli.Clean(cli.ErrorSummary(refusal)))
 		}
 	}
@@ -223,6 +225,9 @@ func (r *setRun) explainFailure(err error) error {
 	}
 	actions := takeActions(problem)
 	hint := hintForSet(problem)
+	if isForceable(problem) {
+		hint = strings.TrimSpace(r.onlyHint() + "\n" + cmp.Or(hint, cli.HintFor(err)))
+	}
 	isRepeated := len(problem.Errors) == 1 && problem.Errors[0].Detail == problem.Detail
 	if isRepeated || problem.Code == wire.CodeInvalid && len(problem.Errors) > 0 {
 		err = cli.WithSummary(err, "the file was refused") // the next lines have the reasons, with their positions
@@ -239,6 +244,20 @@ func (r *setRun) explainFailure(err error) error {
 		return cli.WithHint(err, cmp.Or(hint, cli.HintFor(err), "Run the command again to complete the sites."))
 	}
 	return cli.WithHint(cli.Unwritten(err), hint)
+}
+
+// isForceable reports whether the hint for a refusal may recommend --force.
+func isForceable(err error) bool {
+	others := []wire.Code{wire.CodeSiteEdited, wire.CodeHostInUse, wire.CodeInUse, wire.CodeSecretTaken, wire.CodeUnusableCertificate}
+	return isSafetyCheck(err) || slices.Contains(others, client.CodeOf(err))
+}
+
+// onlyHint precedes every recommendation of --force, which also lets --prune delete most of a fleet.
+func (r *setRun) onlyHint() string {
+	if r.file.Set.Only != nil {
+		return `The key "only" protects the other sites of the fleet in any case.`
+	}
+	return `If other files share this fleet, first name this file's hostnames in the top-level key "only", which protects the other sites.`
 }
 
 // hintForSet says in terms of a file what to do about a refusal, or returns "".

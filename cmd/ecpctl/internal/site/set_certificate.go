@@ -2,7 +2,9 @@ package site
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
@@ -44,10 +46,15 @@ func (r *setRun) noteKeptCertificates(names []string) {
 // releaseCertificates stops renewing the certificates that the sites no longer use.
 func (r *setRun) releaseCertificates(ctx context.Context) error {
 	var actions []string
-	defer func() { r.sayLines(actions) }()
+	var notices []wire.FieldError
+	defer func() {
+		r.sayLines(actions)
+		r.advise(notices)
+	}()
 	for i := range r.result.Sites {
 		o := &r.result.Sites[i]
-		if len(certificatesOnlyIn(o.Host, o.Previous, o.Spec)) == 0 {
+		unused := certificatesOnlyIn(o.Host, o.Previous, o.Spec)
+		if len(unused) == 0 {
 			continue
 		}
 		c := site.Change{Host: o.Host, Fleet: r.f.Fleet, Result: wire.SiteChanged{Previous: o.Previous, Spec: o.Spec}}
@@ -58,12 +65,27 @@ func (r *setRun) releaseCertificates(ctx context.Context) error {
 		actions = append(actions, c.Result.Actions...)
 		o.Actions = append(o.Actions, c.Result.Actions...)
 		o.CertificateDeleted = c.Result.CertificateDeleted
-		if err != nil {
+		if client.CodeOf(err) == wire.CodeForbidden {
+			notice := stillRenewed(unused)
+			notices = append(notices, notice)
+			o.Notices = append(o.Notices, notice)
+		} else if err != nil {
 			r.noteKeptCertificates(r.unusedCertificates())
 			return err
 		}
 	}
 	return nil
+}
+
+// stillRenewed is the notice for a caller who may change a site, but not its certificates. The change has
+// succeeded, and repeating it would not help.
+func stillRenewed(names []string) wire.FieldError {
+	commands := make([]string, len(names))
+	for i, name := range names {
+		commands[i] = "ecpctl certificates delete " + wire.ShellWord(name)
+	}
+	return wire.FieldError{Detail: fmt.Sprintf("the certificate for %s is still renewed, because stopping that needs the operator role "+
+		"for the whole tenant; ask such an operator to run: %s", cli.NameSome(names), strings.Join(commands, " && "))}
 }
 
 // newCertificates returns the certificates that the change has given to sites.

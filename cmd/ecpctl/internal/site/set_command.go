@@ -22,16 +22,11 @@ type setFlags struct {
 const sitesApplyHelp = `Give each site in a site file exactly the listed settings, in one revision or not at all. A second
 run writes nothing. "ecpctl sites export" prints the file for the present sites.
 
-    access-log: stdout
-    x-public: &public
-      compress: true
-      header: ["X-Frame-Options: DENY"]
+    only: ["*.example.com"]
     sites:
       shop.example.com:
-        <<: *public
         targets: [10.0.0.5:3000, 10.0.0.7:3000]
         path: /api=10.0.0.6:8000
-      www.example.com: {redirect: "https://shop.example.com"}
       wiki.example.com: {targets: 10.0.0.8:80, basic-auth: wiki.htpasswd}
 
 The keys are the flags of "ecpctl expose", plus targets. A list of one may be a scalar. File names are
@@ -43,6 +38,9 @@ it. A file has at most 1,000 sites and 10 MiB.
 An omitted key returns to its default, but your own edits to a site's documents are kept. To drop a
 login, an allow list, a blocked path or other access control, the site must also name it, as in
 without: [allow]. --force does not override that.
+
+The top-level key "only" lists the file's hostnames, so that several files can share a fleet. Other sites
+are never changed or pruned, even with --force.
 
 A site with delete: true is removed, and with --prune, so are the sites of "ecpctl expose" that the file
 omits. --prune refuses to delete sites if the file has none, or if it also adds one, because that is

@@ -54,10 +54,16 @@ func noticesOf(done *wire.SitesChanged) []wire.FieldError {
 func (r *setRun) sayAdvice(done *wire.SitesChanged) {
 	r.warn(done.Change.Warnings)
 	r.advise(noticesOf(done))
-	if n := len(done.Unlisted); n > 0 { // a fleet may have several files, so this fails no --fail-on-notice
-		r.Note("fleet %s keeps %s that the file does not list: %s; to delete such sites, add --prune",
-			r.f.Fleet, cli.Plural(n, "site"), cli.NameSome(done.Unlisted))
+	if len(done.Unlisted) == 0 {
+		return
 	}
+	advice := `if other files share the fleet, name this file's hostnames in the top-level key "only"; to delete unlisted sites, add --prune`
+	if r.file.Set.Only != nil {
+		advice = `to delete unlisted sites inside "only", add --prune`
+	}
+	// A fleet may have several files, so this fails no --fail-on-notice.
+	r.Note("fleet %s keeps %s that the file does not list: %s; %s",
+		r.f.Fleet, cli.Plural(len(done.Unlisted), "site"), cli.NameSome(done.Unlisted), advice)
 }
 
 func (r *setRun) warn(warnings []wire.FieldError) {

@@ -125,7 +125,7 @@ func (p *parser) misplacedAtTop(x pair) string {
 	case strings.ContainsAny(x.key, ".:"):
 		return fmt.Sprintf(`unknown key %.80q; if it is a site, indent it below "sites"`, x.key)
 	}
-	return p.unknownKey(x.key, `the top level has "sites", the settings that sites share, and keys that start with "x-"`)
+	return p.unknownKey(x.key, `the top level has "sites", "only", the settings that sites share, and keys that start with "x-"`)
 }
 
 // misplacedInSite explains a key that a site cannot have.

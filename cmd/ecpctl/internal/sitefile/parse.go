@@ -18,6 +18,7 @@ import (
 // The keys that are not flags of expose with the same meaning.
 const (
 	keySites   = "sites"
+	keyOnly    = "only"
 	keyWithout = "without"
 	keyDelete  = "delete"
 	// anchorPrefix starts the top-level keys that only hold anchors.
@@ -32,6 +33,7 @@ func fieldsByKey() map[string]site.Field {
 	fields := map[string]site.Field{
 		keyTargets: {Type: site.List}, keyWithout: {Type: site.List}, keyDelete: {Type: site.Switch},
 		keySecret: {}, keyIssuer: {}, keyNoTLS: {Type: site.Switch},
+		keyOnly: {Type: site.List, Scope: site.Shared},
 	}
 	for _, field := range site.Fields() {
 		fields[field.Flag()] = field
@@ -43,8 +45,8 @@ func fieldsByKey() map[string]site.Field {
 type values struct {
 	Flags
 
-	targets, without []string
-	remove           bool
+	only, targets, without []string
+	remove                 bool
 }
 
 // problem is an error in a file.
@@ -80,6 +82,7 @@ func parse(name string, text []byte, readFile func(name string) ([]byte, error))
 		readFile: readFile, contents: map[string]string{}, reported: map[problem]bool{},
 	}
 	p.values.AddTo(p.flags)
+	p.flags.StringSliceVar(&p.values.only, keyOnly, nil, "")
 	p.flags.StringSliceVar(&p.values.targets, keyTargets, nil, "")
 	p.flags.StringSliceVar(&p.values.without, keyWithout, nil, "")
 	p.flags.BoolVar(&p.values.remove, keyDelete, false, "")
@@ -165,6 +168,7 @@ func (p *parser) readTop(root *yaml.Node) {
 		}
 	}
 	set, shared := &p.file.Set, &p.values.Patch
+	set.Only = p.values.only
 	set.Bind = shared.Bind
 	set.AccessLog = shared.AccessLog
 	set.TrustedProxies = shared.TrustedProxies

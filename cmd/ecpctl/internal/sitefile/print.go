@@ -60,11 +60,14 @@ func object(settings []Setting) map[string]any {
 }
 
 // SharedSettings returns the top-level keys of a set.
-func SharedSettings(set *wire.SiteSet) []Setting {
-	return settingsOf(&wire.SitePatch{
+func SharedSettings(set *wire.SiteSet) (settings []Setting) {
+	if len(set.Only) > 0 {
+		settings = []Setting{{Key: keyOnly, Type: site.List, Scope: site.Shared, Values: set.Only}}
+	}
+	return append(settings, settingsOf(&wire.SitePatch{
 		SiteSpec:    wire.SiteSpec{Bind: set.Bind, AccessLog: set.AccessLog, TrustedProxies: set.TrustedProxies},
 		AcceptTerms: set.AcceptTerms, Email: set.Email,
-	})
+	})...)
 }
 
 // OwnSettings returns the keys that a site with a spec, which may be nil, has in a file.

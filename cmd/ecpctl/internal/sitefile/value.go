@@ -89,6 +89,8 @@ func (p *parser) scalar(x pair) (string, bool) {
 	switch {
 	case !slices.Contains([]string{"!!str", "!!int", "!!bool"}, n.Tag) && n.Style&yaml.TaggedStyle != 0:
 		p.fail(x.line, "%q has the YAML tag %.40s, but site files have no includes or variables; quote the value", x.key, n.Tag)
+	case isEmpty && x.key == keyOnly: // the usual advice, to remove the key, would prune other files' sites
+		p.fail(x.line, `"only" has an empty value; list this file's hostnames, as in only: [shop.example.com, "*.shop.example.com"]`)
 	case isEmpty: // it may be an unset variable, which must not leave the site open
 		p.fail(x.line, "%q has an empty value; give it one, or remove the key", x.key)
 	case n.Kind == yaml.SequenceNode:
