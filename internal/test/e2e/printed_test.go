@@ -243,6 +243,7 @@ name: token
 generic_secret: {secret: {inline_string: abc}}
 END
 echo 'ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=' > users
+echo 'steps: [{proxies: 1}, {percent: 100}]' > strategy.yaml
 echo abc | tee app.key > cloudflare.token
 echo 'static_resources: {clusters: [{name: old}]}' > envoy.yaml
 echo 'key "acme" { algorithm hmac-sha256; secret "c2VjcmV0"; };' | tee acme.key > password

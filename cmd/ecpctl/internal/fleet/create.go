@@ -47,7 +47,7 @@ func createFleet(env *cli.Env) *cobra.Command {
 	var flags []string
 	var replace bool
 	var limit uint32
-	var strategy, siteCheck, probe, changes string
+	var strategy, strategyPath, siteCheck, probe, changes string
 	cmd := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create a fleet, or update its labels and settings",
@@ -55,12 +55,15 @@ func createFleet(env *cli.Env) *cobra.Command {
 The labels you specify replace all existing labels. "ecpctl apply" also creates the fleet if it does
 not exist.
 
+--strategy-file replaces the whole strategy. A rollout in progress keeps its steps.
+
 With --replace, the fleet gets exactly the labels and settings that you specify: other labels are
 removed, and other settings, including the rollout strategy, return to their defaults. The fleet's
 resources and its --site-check, --probe and --changes modes are not affected.`,
 		Example: `  ecpctl fleets create edge
   ecpctl fleets create edge --label team=web --revision-history-limit 200
   ecpctl fleets create staging --strategy canary
+  ecpctl fleets create staging --strategy-file strategy.yaml
   ecpctl fleets create staging --site-check report
   ecpctl fleets create shared --changes independent
   ecpctl fleets create staging --replace --strategy canary`,
@@ -71,6 +74,7 @@ resources and its --site-check, --probe and --changes modes are not affected.`,
 	cmd.Flags().Uint32Var(&limit, "revision-history-limit", 0,
 		"number of revisions that the control plane keeps in memory; 0 uses the default")
 	cmd.Flags().StringVar(&strategy, "strategy", "", "rollout strategy: \"prove\", \"canary\", \"zones\" or \"now\" (default: \"prove\")")
+	cmd.Flags().StringVar(&strategyPath, "strategy-file", "", "YAML or JSON `FILE` with a custom rollout strategy; - reads standard input")
 	cmd.Flags().StringVar(&siteCheck, "site-check", "", "`MODE` for changes that break a site: \"rollback\" (the default for a new fleet), \"report\" or \"off\"")
 	cli.CompleteFlag(cmd, "site-check", cli.OneOf("rollback report off"))
 	cmd.Flags().StringVar(&probe, "probe", "",
@@ -110,14 +114,33 @@ resources and its --site-check, --probe and --changes modes are not affected.`,
 			}
 			settings.Changes = &changes
 		}
-		var w *wire.FleetWritten
-		if replace {
+		var file *strategyFile
+		if cmd.Flags().Changed("strategy-file") {
+			switch {
+			case strategy != "":
+				return cli.Misuse("specify either --strategy or --strategy-file, not both")
+			case strategyPath == "":
+				return cli.Misuse("--strategy-file needs the name of a file, or - for standard input")
+			}
+			if file, err = readStrategyFile(env, strategyPath); err != nil {
+				return err
+			}
+			settings.Strategy = &file.strategy
+		}
+		write := func() (*wire.FleetWritten, error) {
+			if !replace {
+				return saveFleet(cmd.Context(), c, args[0], wire.FleetPatch{Labels: given, Settings: &settings})
+			}
 			all := &wire.FleetSettings{
 				RevisionHistoryLimit: limit, Strategy: settings.Strategy, SiteCheck: siteCheck, Probe: probe, Changes: changes,
 			}
-			w, err = c.PutFleet(cmd.Context(), args[0], wire.FleetPut{Labels: given, Settings: all})
+			return c.PutFleet(cmd.Context(), args[0], wire.FleetPut{Labels: given, Settings: all})
+		}
+		var w *wire.FleetWritten
+		if file != nil {
+			w, err = file.save(cmd.Context(), env, c, args[0], write)
 		} else {
-			w, err = saveFleet(cmd.Context(), c, args[0], wire.FleetPatch{Labels: given, Settings: &settings})
+			w, err = write()
 		}
 		return env.ShowResult(w, err, func(t *cli.Table) { t.Line("fleet %s %s", w.Name, cli.PutOutcome(w.Unchanged)) })
 	})
