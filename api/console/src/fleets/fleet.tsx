@@ -13,11 +13,13 @@ import { FleetProxies, Rejections } from "../proxies/proxies";
 import { RolloutPanel } from "../changes/rollout";
 import { link } from "../client/route";
 import { Routes } from "../routes/routes";
+import { StrategyTab } from "./strategyform";
+import { StrategyLine } from "./strategysummary";
 import { Traffic } from "./traffic";
 import { UpgradeNotice, UpgradePanel } from "../machines/upgrade";
 import type { Fleet, FleetStatus, FleetTraffic } from "../wire";
 
-const tabs: [string, string][] = [["", "Overview"], ["routes", "Routes"], ["documents", "Documents"], ["config", "Configuration"], ["history", "History"], ["traffic", "Traffic"], ["machines", "Machines"]];
+const tabs: [string, string][] = [["", "Overview"], ["routes", "Routes"], ["documents", "Documents"], ["config", "Configuration"], ["history", "History"], ["strategy", "Strategy"], ["traffic", "Traffic"], ["machines", "Machines"]];
 
 export function FleetPage({ tenant, name, tab }: { tenant: string; name: string; tab: string }) {
   useTitle(`${tabs.find(([to]) => to === tab)?.[1] ?? "Overview"} · ${name}`);
@@ -54,9 +56,10 @@ export function FleetPage({ tenant, name, tab }: { tenant: string; name: string;
         : tab === "documents" ? <Documents tenant={tenant} fleet={fleet} />
         : tab === "config" ? <Configuration tenant={tenant} fleet={fleet} />
         : tab === "history" ? <History tenant={tenant} fleet={fleet} />
+        : tab === "strategy" ? <StrategyTab fleet={fleet} />
         : tab === "traffic" ? <Traffic tenant={tenant} fleet={name} />
         : tab === "machines" ? <><UpgradePanel tenant={tenant} fleet={name} /><AgentTable tenant={tenant} fleet={name} /></>
-        : <><UpgradeNotice tenant={tenant} fleet={name} /><RolloutPanel tenant={tenant} fleet={fleet} /><FleetProxies tenant={tenant} fleet={name} /></>}
+        : <><UpgradeNotice tenant={tenant} fleet={name} /><RolloutPanel tenant={tenant} fleet={fleet} /><StrategyLine fleet={fleet} /><FleetProxies tenant={tenant} fleet={name} /></>}
     </main>
   );
 }

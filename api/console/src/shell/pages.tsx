@@ -13,10 +13,12 @@ import {
   ScrollText,
   Server,
   ShieldCheck,
+  UsersRound,
   Waypoints,
   Zap,
 } from "lucide-preact";
 import type { ComponentChildren } from "preact";
+import { AccessPage } from "../access/access";
 import { ChangePage } from "../changes/change";
 import { hasRole } from "../client/api";
 import { parameters } from "../client/route";
@@ -96,6 +98,7 @@ export const groups: Group[] = [
     pages: [
       { id: "certificates", label: "Certificates", icon: ShieldCheck, view: Expiries },
       { id: "secrets", label: "Secrets", icon: KeyRound, view: Secrets, detail: SecretPage },
+      { id: "access", label: "Access", icon: UsersRound, adminOnly: true, view: AccessPage },
     ],
   },
   {
