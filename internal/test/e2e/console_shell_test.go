@@ -177,6 +177,29 @@ func TestConsoleSearch(t *testing.T) {
 	b.focusIsOn("^Search$")
 }
 
+// TestConsoleFieldContrast: WCAG asks for 3:1 between a field's border and its surroundings, which axe does not check.
+func TestConsoleFieldContrast(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, "")
+	b := openConsole(t, c.nodes[0].URL()+"/#/default/new-site")
+	b.sees("Hostname")
+	for _, scheme := range []string{"light", "dark"} {
+		b.does("have enough contrast in the theme "+scheme, fmt.Sprintf(`(() => {
+			document.documentElement.style.colorScheme = %q;
+			const linear = (v) => v <= 0.04045 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4;
+			const luminance = (color) => {
+				const [r, g, b] = color.match(/[\d.]+/g).map((v) => linear(v / 255));
+				return 0.2126 * r + 0.7152 * g + 0.0722 * b + 0.05;
+			};
+			const backgrounds = ["html", ".card"].map((s) => luminance(getComputedStyle(document.querySelector(s)).backgroundColor));
+			return [...document.querySelectorAll("input:not([type=checkbox], [type=file]), select, textarea")].filter((field) => {
+				const border = luminance(getComputedStyle(field).borderTopColor);
+				return backgrounds.some((other) => Math.max(border / other, other / border) < 3);
+			}).map((field) => field.outerHTML).join();
+		})()`, scheme))
+	}
+}
+
 func TestConsoleTimesNameTheirZone(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, "")

@@ -70,14 +70,22 @@ export function Button({ work, children, kind = "", disabled }: {
 }) {
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState<unknown>();
+  const button = useRef<HTMLButtonElement>(null);
+  const hadFocus = useRef(false);
+  useEffect(() => { // a button loses the focus while it is disabled
+    if (busy) return;
+    if (hadFocus.current && document.activeElement === document.body) button.current?.focus({ preventScroll: true });
+    hadFocus.current = false;
+  }, [busy]);
   const press = async () => {
+    hadFocus.current = document.activeElement === button.current;
     setBusy(true);
     setError(undefined);
     try { await work(); } catch (e) { setError(e); } finally { setBusy(false); }
   };
   return (
     <>
-      <button type="button" class={kind} disabled={disabled || busy} aria-busy={busy} onClick={press}>{children}</button>
+      <button ref={button} type="button" class={kind} disabled={disabled || busy} aria-busy={busy} onClick={press}>{children}</button>
       <Trouble error={error} />
     </>
   );

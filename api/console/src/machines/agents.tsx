@@ -1,9 +1,10 @@
 // The machines that have joined with ecp-agent, and the tokens with which more can join.
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import { AgentState, cause } from "./agent";
 import { collect, hasRole, path, query, send } from "../client/api";
 import { AgentHealth, DrainButton } from "./drain";
 import { Field, useDraft, useSubmit } from "../components/form";
+import { useKeptFocus } from "../components/keepfocus";
 import { useData } from "../client/live";
 import { Ago, Badge, Button, Command, count, Pager, Panel, Trouble, usePages, useTitle, word } from "../components/parts";
 import { link } from "../client/route";
@@ -17,8 +18,10 @@ export function Agents({ tenant }: { tenant: string }) {
   useTitle("Machines");
   const admin = hasRole("admin", tenant), [adding, setAdding] = useState(false);
   const tokens = useData<JoinTokenList>(admin ? path("tenants", tenant, "join-tokens") + "?limit=1000" : "", { kinds: /^(join_token|agent)_/, read: readTokens });
+  const page = useRef<HTMLElement>(null);
+  useKeptFocus(page); // a revoked token disappears with its button
   return (
-    <main>
+    <main ref={page}>
       <div class="row">
         <h1>Machines</h1>
         {admin && <div class="actions"><button type="button" class="main" onClick={() => setAdding(true)}>Create join token</button></div>}
@@ -37,8 +40,10 @@ export function AgentTable({ tenant, fleet }: { tenant: string; fleet?: string }
   // An agent's reports cause no events.
   const url = query(path("tenants", tenant, "agents"), { fleet, limit: 50, cursor: pages.cursor });
   const { data, error, reload } = useData<AgentList>(url, { fleet, kinds: /^(agent|proxy|upgrade)_/, every: 5000 });
+  const list = useRef<HTMLElement>(null);
+  useKeptFocus(list); // Undrain replaces Drain
   return (
-    <>
+    <section ref={list}>
       <Trouble error={error} />
       {data?.items.length === 0 && <p class="empty">No machine has joined yet. With a join token{!hasRole("admin", tenant) && " from an administrator"}, one command turns a Linux machine into a proxy.</p>}
       <Rows class="agents" all={data?.items ?? []} head={<><th>Machine</th><th>State</th><th>Health</th>{!fleet && <th>Fleet</th>}<th>Envoy</th><th>ecp-agent</th><th>Last contact</th>{operator && <th>Action</th>}</>}>
@@ -63,7 +68,7 @@ export function AgentTable({ tenant, fleet }: { tenant: string; fleet?: string }
       </Rows>
       <Pager pages={pages} next={data?.next} />
       <Command text={"ecpctl agents list" + (fleet ? ` --fleet ${word(fleet)}` : "")} />
-    </>
+    </section>
   );
 }
 

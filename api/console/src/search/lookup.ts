@@ -117,6 +117,10 @@ export function lookUp(tenant: string, text: string, signal: AbortSignal): Promi
 function matchingBackend(site: Site, text: string): string {
   const contains = (name?: string) => name?.toLowerCase().includes(text.toLowerCase());
   const address = site.backends.flatMap((backend) => backend.endpoints).find(contains);
-  const named = site.backends.find((backend) => contains(backend.cluster) || contains(backend.service));
-  return address ?? (named ? backendName(named.cluster) : text);
+  if (address) return address;
+  const backend = site.backends.find(({ cluster, service }) => contains(cluster) || contains(service));
+  if (!backend) return text;
+  // A site's own backend is named after the site, so its address says more.
+  const name = backend.service ?? backendName(backend.cluster);
+  return name === site.host ? (backend.endpoints[0] ?? name) : name;
 }

@@ -102,7 +102,7 @@ function Log({ tenant, logs, limit, hosts }: { tenant: string; logs: FleetLog[];
           <tr key={`${r.time} ${r.proxy} ${r.request_id}`}>
             <td><time dateTime={r.time} title={formatDateTime(r.time)}>{clock(new Date(r.time))}</time></td>
             <td><Status of={r} /></td>
-            <td><code class="reason">{r.method} {hosts && r.host}{r.path}</code></td>
+            <td><code class="reason">{r.method} {hosts && r.host}<wbr />{r.path}</code></td>
             <td class="detail">{r.reason}</td>
             <td class="number">{duration(r.duration_ms)}</td>
             {clients && <td><code>{r.client}</code></td>}
