@@ -243,12 +243,13 @@ func TestConsoleHistory(t *testing.T) {
 	b.shows("tbody", "add site 4 .*anonymous.* Reverted undone by revision 12")
 
 	b.activateByTouch("Roll back to 3")
-	b.shows("dialog", "reverts revisions 4 to 12.* add site 11 .*and 4 earlier revisions Effect on 7 sites .*no longer served")
+	b.shows("dialog", "reverts revisions 4 to 12.* removes rules of site-.* add site 11 .*and 6 earlier revisions Effect on 7 sites .*no longer served")
 	b.accessible()
 	b.picture("console-history-rollback")
 	b.becomeSmallPhone()
 	b.activateByTouch("Roll back to revision 3")
 	b.focusIsOn("^Revision 13 restores revision 3")
+	b.lacks("with findings") // the preview has shown them all
 
 	b.does("respond as an older node", `(() => {
 		const real = fetch;
@@ -260,8 +261,10 @@ func TestConsoleHistory(t *testing.T) {
 	})()`)
 	b.activateByTouch("Configuration")
 	b.sees("cluster", "shop.example.com")
-	b.lacks("does not exist")
 	b.picture("console-configuration")
+	b.press("YAML")
+	b.sees("cluster_name: envoy_control_plane")
+	b.does("not look for that cluster", `/cluster envoy_control_plane|does not exist/.exec(document.body.innerText)?.[0] ?? ""`)
 	b.press("History")
 	b.shows("tbody", "^(?!.*(undone by|Roll back to 2 )).*try a filter.* Rejected")
 	b.press("5")

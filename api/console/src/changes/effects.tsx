@@ -2,7 +2,7 @@
 import { ArrowRightLeft, Minus, Pencil, Plus, ShieldAlert } from "lucide-preact";
 import { useState } from "preact/hooks";
 import { figure } from "../components/health";
-import { count } from "../components/parts";
+import { count, few } from "../components/parts";
 import type { Diff, Impact } from "../wire";
 
 export type Effects = Pick<Diff, "impact" | "impact_total" | "impact_truncated">;
@@ -30,6 +30,12 @@ function bySite(impact: Impact[]): [string, Impact[]][] {
     sites.set(rule.site, [...(sites.get(rule.site) ?? []), rule]);
   }
   return [...sites];
+}
+
+/** Names the sites that lose rules. On a phone, the list of effects may be out of view. */
+export function Removals({ of: { impact = [] } }: { of: Effects }) {
+  const sites = new Set(impact.filter((rule) => rule.effect === "removed").map((rule) => rule.site));
+  return sites.size ? <p class="failure">It removes rules of {few([...sites])}.</p> : null;
 }
 
 export function SiteEffects({ of: { impact = [], impact_total = 0, impact_truncated } }: { of: Effects }) {

@@ -62,6 +62,7 @@ export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
                 <td>
                   {withoutOverrides(r.message)}{r.rollback_of ? <small> (rollback to {r.rollback_of})</small> : null}{r.revert_of ? <small> (revert of {r.revert_of})</small> : null}
                   <div class="hint">{summary(r)}</div>
+                  <div class="failure">{withoutOverrides(outcomes.get(r.revision)!.reason ?? "")}</div>
                 </td>
                 <td>{r.by}<div class="hint"><Ago at={r.at} /></div></td>
                 <td><OutcomeView outcome={outcomes.get(r.revision)!} /></td>

@@ -19,7 +19,7 @@ export interface Origins {
   earlier?: number;
 }
 
-const mostRevisions = 5;
+const mostRevisions = 3;
 
 /** Returns the origin of a change that the user is still writing. */
 export function draftOrigins(message?: string): Origins {

@@ -1,5 +1,5 @@
 // What has become of a revision.
-import { Badge, withoutOverrides } from "../components/parts";
+import { Badge } from "../components/parts";
 import type { Fleet, Revision, Rollout } from "../wire";
 import { awaitsApproval } from "./confirm";
 
@@ -58,12 +58,11 @@ function hasBrokenSite(rollout?: Rollout): boolean {
   return rollout?.site_check?.result === "broken";
 }
 
-export function OutcomeView({ outcome: { state, text, undoneBy, reason } }: { outcome: Outcome }) {
+export function OutcomeView({ outcome: { state, text, undoneBy } }: { outcome: Outcome }) {
   return (
     <div class="outcome">
       <Badge state={state}>{text}</Badge>
       {undoneBy && <small>undone by revision {undoneBy}</small>}
-      {reason && <small>{withoutOverrides(reason)}</small>}
     </div>
   );
 }

@@ -87,7 +87,8 @@ async function planRevision({ tenant, fleet, change }: Target, force: boolean): 
     write: async (probe) => {
       const done = await send<Changed>("POST", query(url, { force, probe: alone && probe }), { ...body, expect_revision: preview.revision });
       const what = alone ? `reverts revision ${revision}` : `restores revision ${restored(change)}`;
-      return { outcome: `Revision ${done.revision} ${what}.`, notices: done.notices };
+      const unseen = done.notices?.filter((n) => !preview.notices?.some((seen) => seen.detail === n.detail));
+      return { outcome: `Revision ${done.revision} ${what}.`, notices: unseen };
     },
   };
 }

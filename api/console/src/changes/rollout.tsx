@@ -117,7 +117,7 @@ function StepView({ step, reason, number, now, last, done, waits }: { step: Roll
   return (
     <li class={passed ? "passed" : current ? "current" : ""} aria-current={current ? "step" : undefined}>
       <b>{passed && <><Check role="img" aria-label="done" /> </>}Step {number}{step.selector && `: ${placeOf(step.selector)}`}</b>
-      <span> {step.proxies ? `${step.synced} of ${count(step.proxies, "proxy", "proxies")}` : last ? "all proxies" : "no proxy connected"} </span>
+      <div>{step.proxies ? `${step.synced} of ${count(step.proxies, "proxy", "proxies")}` : last ? "all proxies" : "no proxy connected"}</div>
       {step.rejected > 0 && <Badge state="rejected">{step.rejected} rejected</Badge>}
       {(passed || current) && <progress max={step.proxies || 1} value={passed ? step.proxies || 1 : step.synced} aria-label={`Step ${number}`} />}
       {checks.length > 0 && <ul>{checks.map((g) => <GateView key={g.name} gate={g} known={reason} />)}</ul>}

@@ -5,7 +5,7 @@ import { useState } from "preact/hooks";
 import { allChanges, Changes, Draining, Remarks } from "../components/diff";
 import { count } from "../components/parts";
 import type { Changed } from "../wire";
-import { type Effects, SiteEffects } from "./effects";
+import { type Effects, Removals, SiteEffects } from "./effects";
 import { OriginList, type Origins } from "./origins";
 
 /** A dry run, or the difference between two revisions. */
@@ -15,13 +15,15 @@ export type Preview = Effects &
     sitesUnknown?: boolean;
   };
 
+const mostRemarks = 5;
+
 interface Props {
   /** What the decision does, in a sentence or two. */
   lead?: ComponentChildren;
   origins?: Origins;
   /** Absent while it loads. */
   preview?: Preview;
-  /** The buttons that decide. They stay in view, however long the summary is. */
+  /** The buttons that decide. Everything above them is kept short, and in a dialog they stay in view. */
   decision?: ComponentChildren;
   /** Effects that the preview does not have. */
   children?: ComponentChildren;
@@ -34,11 +36,12 @@ export function ChangeSummary({ lead, origins, preview, decision, children }: Pr
     <div class="change-summary">
       <div class="lead" role="status">
         {lead}
+        {comparesSites && <Removals of={preview} />}
       </div>
       {origins && <OriginList origins={origins} />}
       {comparesSites && <SiteEffects of={preview} />}
       {children}
-      {preview && <Remarks warnings={preview.warnings} notices={preview.notices} />}
+      {preview && <FewRemarks of={preview} />}
       {decision && <div class="decision">{decision}</div>}
       {preview?.changed && (
         <div class="sources">
@@ -52,6 +55,24 @@ export function ChangeSummary({ lead, origins, preview, decision, children }: Pr
           )}
           <Changes changed={preview.changed} documents={preview.documents} folded={!showsYaml} />
         </div>
+      )}
+    </div>
+  );
+}
+
+/** Folds a long list of remarks, which would push the decision far down. Warnings come before notes. */
+function FewRemarks({ of: { warnings = [], notices = [] } }: { of: Preview }) {
+  const shownNotices = Math.max(0, mostRemarks - warnings.length);
+  const folded = warnings.length + notices.length - mostRemarks;
+  if (!warnings.length && !notices.length) return null;
+  return (
+    <div class="remarks">
+      <Remarks warnings={warnings.slice(0, mostRemarks)} notices={notices.slice(0, shownNotices)} />
+      {folded > 0 && (
+        <details>
+          <summary>{count(folded, "more warning or note", "more warnings or notes")}</summary>
+          <Remarks warnings={warnings.slice(mostRemarks)} notices={notices.slice(shownNotices)} />
+        </details>
       )}
     </div>
   );

@@ -11,6 +11,7 @@ import { Done } from "../changes/done";
 import { RevertDialog, RevertOffer } from "../changes/revert";
 import { link } from "../client/route";
 import { Routes } from "../routes/routes";
+import { focusHeading } from "../shell/focus";
 import { Settings } from "./settings";
 import { Backend, Certificate, chosenWindow, duration, Gaps, percent, Protection, SiteHealth, siteName, WindowChoice } from "./siteparts";
 import { sitePath } from "./sitewrite";
@@ -32,6 +33,12 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
   const [dialog, setDialog] = useState<"start" | "end">();
   const [reverting, setReverting] = useState<SiteHistoryEntry>();
   const [reverted, setReverted] = useState("");
+  const closeMaintenance = () => {
+    const wasApplied = !!document.querySelector("dialog[open]"); // Cancel closes the dialog first, which returns the focus
+    setDialog(undefined);
+    reload();
+    if (wasApplied) setTimeout(focusHeading); // the button that has opened it is about to disappear
+  };
   const finishRevert = (outcome: string) => {
     setReverting(undefined);
     setReverted(outcome);
@@ -58,7 +65,7 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
           </div>
         </section>
       )}
-      {dialog && <MaintenanceDialog tenant={tenant} fleet={name} host={main} action={dialog} close={() => { setDialog(undefined); reload(); }} />}
+      {dialog && <MaintenanceDialog tenant={tenant} fleet={name} host={main} action={dialog} close={closeMaintenance} />}
       {reverting && <RevertDialog tenant={tenant} fleet={name} change={reverting} close={() => setReverting(undefined)} done={finishRevert} />}
       {reverted && <Done tenant={tenant} fleet={name} outcome={reverted} dismiss={() => setReverted("")}>Earlier errors still count until they leave the time range.</Done>}
       {site && <Incident tenant={tenant} site={site} revert={setReverting} />}
