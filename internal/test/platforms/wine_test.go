@@ -25,7 +25,7 @@ func startWine(t *testing.T) (wine program, drive string) {
 	}}
 	// These commands get no pipes, because the services that they start would keep those open.
 	control := func(name string, args ...string) error {
-		cmd := exec.Command(name, args...) //nolint:noctx // it also runs after the test's context has ended
+		cmd := exec.Command(name, args...) // it also runs after the test's context has ended
 		cmd.Env = append(os.Environ(), wine.env...)
 		return cmd.Run()
 	}
