@@ -117,6 +117,7 @@ func TestConsoleMachines(t *testing.T) {
 	second.answer(agentapi.OrderFailed, "the new Envoy exited"+markup)
 	b.sees("edge-2: the new Envoy exited"+markup, "1 of 3 machines upgraded", "1.39.3 on 2 machines, 1.40.2 on 1 machine")
 	b.accessible()
+	b.losesNothingAt320Pixels()
 	b.picture("console-upgrade")
 	b.click(".tabs a:first-child") // the fleet's Overview
 	b.press("Upgrade to Envoy 1.40.2")

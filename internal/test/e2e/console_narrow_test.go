@@ -34,8 +34,15 @@ const lostContent = `(() => {
 	return lost.join("\n");
 })()`
 
+func (b *browser) losesNothingAt320Pixels() {
+	b.t.Helper()
+	b.resize(320)
+	b.does("show everything", lostContent)
+	b.resize(1440)
+}
+
 // TestConsoleAt320Pixels visits every page at the width of a small phone, which is also that of a
-// window of 1,280 pixels at 400% zoom.
+// window of 1,280 pixels at 400% zoom. TestConsoleMachines checks the tables that need agents.
 func TestConsoleAt320Pixels(t *testing.T) {
 	t.Parallel()
 	const host = "a-rather-long-name-of-a-shop.eu-central.example.com"
@@ -51,7 +58,6 @@ func TestConsoleAt320Pixels(t *testing.T) {
 	}
 	c.ecpctl(0, fmt.Sprintf("{name: inventory, http: {url: %q}, services: {api: {}}}", newTargetList(t).URL), "sources", "apply", "-f", "-")
 	c.ecpctl(0, "", "expose", host, "web", "--no-tls", "--fleet", "edge", "--http-port", strconv.Itoa(port))
-	put(t, c.urls[0]+"/api/v1/tenants/default/join-tokens/rack-7", `{"fleet": "edge"}`)
 	c.startEnvoy(bootstrap.Options{Proxy: proxy, Fleet: "edge", MetricsInterval: time.Second})
 	p := &sitesPage{browser: openConsole(t, c.nodes[0].URL()), cluster: c, port: port}
 	p.load(host, "/"+strings.Repeat("long-path/", 15))
@@ -59,11 +65,11 @@ func TestConsoleAt320Pixels(t *testing.T) {
 
 	// Each page has a text that shows that its data has arrived.
 	pages := map[string]string{
-		"overview": "Newest revision", "sites": host, "sites/edge/" + host: "long-path", "sites/edge/" + host + "/edit": "web",
+		"overview": "Newest revision", "sites": host, "sites/edge/" + host: "long-path", "sites/edge/" + host + "/edit": "Forward to",
 		"new-site": "Add", "requests": "long-path", "proxies": proxy, "proxies/" + proxy: "Build",
 		"fleets": "connected", "fleets/edge": proxy, "fleets/edge/routes": host, "fleets/edge/traffic": "Req/s",
 		"fleets/edge/documents": "HTTPRoute", "fleets/edge/config": "listener", "fleets/edge/history": "anonymous",
-		"fleets/edge/machines": "rack-7", "fleets/edge/change": "Apply", "agents": "rack-7",
+		"fleets/edge/machines": "machine", "fleets/edge/change": "Apply", "fleets/edge/strategy": "step",
 		"services": "web", "services/web": "Replaced", "sources": "inventory", "sources/inventory": "api",
 		"secrets": "edge-tls", "secrets/edge-tls": "Replaced", "certificates": "edge-tls",
 		"events": "edge", "audit": "Request ID", "reports": "Availability", "cluster": c.nodes[0].ID,

@@ -314,7 +314,7 @@ func TestConsoleOverviewOfOneFleet(t *testing.T) {
 	b.shows(".groups tbody", "^edge .*traffic failing")
 	b.click(".checkup summary")
 	b.shows(".checkup details",
-		"^1 note note Not everything was checked: edge, mesh no proxy sends metrics NotChecked ecpctl sites copy$")
+		"^1 note note Not everything was checked: edge, mesh no proxy sends metrics NotChecked ecpctl sites$")
 	b.press("Cluster")
 	b.shows("h1", "^Cluster$")
 	b.sees("not compared") // a single node
