@@ -94,4 +94,11 @@ func TestConsoleAt320Pixels(t *testing.T) {
 		p.does("unfold "+page, `document.querySelectorAll("main details:has(table)").forEach((d) => d.open = true), ""`)
 		p.does("show all of "+page, lostContent)
 	}
+
+	p.does("open the fleets", `location.hash = "#/default/fleets", ""`)
+	p.shows("h1", "^Fleets$")
+	p.does("notice a hidden cell", `(() => {
+		document.querySelector("main td")?.style.setProperty("display", "none");
+		return `+lostContent+`.includes("hidden cell: edge") ? "" : "the check finds nothing";
+	})()`)
 }

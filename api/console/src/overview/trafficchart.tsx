@@ -13,9 +13,10 @@ const spanSeconds = 300;
 /** Shows nothing without metrics, or if the node is too old to sum them. */
 export function TrafficChart({ tenant }: { tenant: string }) {
   const url = path("tenants", tenant, "traffic", "timeline");
-  const { data } = useData<TrafficTimeline>(url, { once: true, every: pollMs });
+  const { data, error } = useData<TrafficTimeline>(url, { once: true, every: pollMs });
   const newest = data?.intervals.at(-1);
-  if (!data || !newest) return null;
+  // After a failed request, the previous figures could claim that all is well.
+  if (error || !data || !newest) return null;
   const { intervals } = data;
   const lines = [
     { name: "requests/s", values: intervals.map((x) => x.requests_per_second) },
