@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -121,7 +122,7 @@ func troubleOf(
 // its tenant.
 func restartTrouble(st *fsm.State, row *fsmpb.Proxy, ecpctl func(command string) string) *wire.ProxyProblem {
 	f, _ := st.Fleet(row.GetTenant(), row.GetFleet())
-	if !rolloutstate.IsSetAside(f, row.GetId()) {
+	if !rolloutstate.IsSetAside(f, row.GetId()) && !fleetstate.IsLooping(f, row, time.Now()) {
 		return nil
 	}
 	detail := "it has restarted repeatedly"
