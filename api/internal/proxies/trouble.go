@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/internal/fleetstate"
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -121,10 +120,10 @@ func troubleOf(
 // restartTrouble returns the problem of a proxy that keeps restarting, or nil. ecpctl completes a command for
 // its tenant.
 func restartTrouble(st *fsm.State, row *fsmpb.Proxy, ecpctl func(command string) string) *wire.ProxyProblem {
-	f, _ := st.Fleet(row.GetTenant(), row.GetFleet())
-	if !rolloutstate.IsSetAside(f, row.GetId()) && !fleetstate.IsLooping(f, row, time.Now()) {
+	if !keepsRestarting(st, row) {
 		return nil
 	}
+	f, _ := st.Fleet(row.GetTenant(), row.GetFleet())
 	detail := "it has restarted repeatedly"
 	isHeld := rolloutstate.SubjectOf(f.GetExperiment(), row.GetId()).GetRole() == fsmpb.Experiment_Subject_HELD
 	if isHeld && st.FeatureLevel() >= fsm.LevelBoundedHolds {
