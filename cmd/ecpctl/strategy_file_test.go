@@ -36,6 +36,7 @@ func TestStrategyFileFormats(t *testing.T) {
 		"plain.yaml":  gatedStrategy,
 		"marker.yml":  "---\n" + gatedStrategy + "---\n",
 		"NOTEPAD.TXT": "\ufeff" + strings.ReplaceAll(gatedStrategy, "\n", "\r\n"),
+		"utf16.yaml":  redirected(gatedStrategy),
 		"tabs.json":   asJSON,
 		"json":        asJSON,
 	}

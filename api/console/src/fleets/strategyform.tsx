@@ -96,7 +96,7 @@ function StrategyForm({ fleet }: { fleet: Fleet }) {
               <p class="hint">
                 Each step adds proxies; a share includes the earlier steps. A selector matches labels and the fields
                 zone, region, build and id. The bake time, such as 30s or 5m, is how long a step must run without
-                problems.
+                problems. A step that adds no proxies is usually skipped, with its approval.
               </p>
               <StepsEditor steps={draft.steps} errors={errors} onChange={(steps) => change({ steps })} />
             </section>

@@ -45,8 +45,8 @@ export function StrategySummary({ strategy }: { strategy: Strategy }) {
       </ol>
       <p>
         {own.on_failure === "hold" ? "A rollout that fails is paused." : "A rollout that fails is rolled back."} Each
-        proxy has {describeDuration(own.timeout) || "no time"} to accept the change. Once an earlier step has accepted
-        it, {own.tolerate} of the proxies may reject it.
+        proxy has {describeDuration(own.timeout) || "no time"} to accept the change.
+        {early.length > 0 && ` Once an earlier step has accepted it, ${own.tolerate} of the proxies may reject it.`}
       </p>
     </>
   );
