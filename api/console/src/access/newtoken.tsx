@@ -1,7 +1,7 @@
 // Shows a token that was just created. Its value is only ever in a component's state and in the text of
 // one element: never in storage, an address or a form field, which browsers save with the history.
 import { Copy } from "lucide-preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { TokenMade } from "../wire";
 
 export function NewToken({ made, close }: { made: TokenMade; close: () => void }) {
@@ -10,7 +10,7 @@ export function NewToken({ made, close }: { made: TokenMade; close: () => void }
   const [outcome, setOutcome] = useState("");
   useEffect(() => heading.current?.focus(), []);
   // The browser's back button can restore a page that was left, with its state.
-  useEffect(() => {
+  useLayoutEffect(() => {
     addEventListener("pagehide", close);
     return () => removeEventListener("pagehide", close);
   }, [close]);
