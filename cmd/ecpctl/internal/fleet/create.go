@@ -43,6 +43,16 @@ func createTenant(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
+const createFleetHelp = `Create a fleet, or update its labels and settings. Settings that you omit keep their current values.
+The labels you specify replace all existing labels. "ecpctl apply" also creates the fleet if it does
+not exist.
+
+--strategy-file replaces the whole strategy. A rollout in progress keeps its steps.
+
+With --replace, the fleet gets exactly the labels and settings that you specify: other labels are
+removed, and other settings, including the rollout strategy, return to their defaults. The fleet's
+resources and its --site-check, --probe and --changes modes are not affected.`
+
 func createFleet(env *cli.Env) *cobra.Command {
 	var flags []string
 	var replace bool
@@ -51,15 +61,7 @@ func createFleet(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create a fleet, or update its labels and settings",
-		Long: `Create a fleet, or update its labels and settings. Settings that you omit keep their current values.
-The labels you specify replace all existing labels. "ecpctl apply" also creates the fleet if it does
-not exist.
-
---strategy-file replaces the whole strategy. A rollout in progress keeps its steps.
-
-With --replace, the fleet gets exactly the labels and settings that you specify: other labels are
-removed, and other settings, including the rollout strategy, return to their defaults. The fleet's
-resources and its --site-check, --probe and --changes modes are not affected.`,
+		Long:  createFleetHelp,
 		Example: `  ecpctl fleets create edge
   ecpctl fleets create edge --label team=web --revision-history-limit 200
   ecpctl fleets create staging --strategy canary
@@ -96,31 +98,13 @@ resources and its --site-check, --probe and --changes modes are not affected.`,
 		if strategy != "" {
 			settings.Strategy = &wire.Strategy{Preset: strategy}
 		}
-		if cmd.Flags().Changed("site-check") {
-			if err := kinds.ValidateSiteCheck(siteCheck); err != nil {
-				return cli.Misuse("--site-check: %v", err)
-			}
-			settings.SiteCheck = &siteCheck
-		}
-		if cmd.Flags().Changed("probe") {
-			if !slices.Contains([]string{wire.ProbeReport, wire.ProbeRefuse, wire.ProbeOff}, probe) {
-				return cli.Misuse("--probe must be report, refuse or off, got %q", probe)
-			}
-			settings.Probe = &probe
-		}
-		if cmd.Flags().Changed("changes") {
-			if changes != wire.ChangesDependent && changes != wire.ChangesIndependent {
-				return cli.Misuse("--changes must be dependent or independent, got %q", changes)
-			}
-			settings.Changes = &changes
+		if err := setModes(cmd, &settings, siteCheck, probe, changes); err != nil {
+			return err
 		}
 		var file *strategyFile
 		if cmd.Flags().Changed("strategy-file") {
-			switch {
-			case strategy != "":
+			if strategy != "" {
 				return cli.Misuse("specify either --strategy or --strategy-file, not both")
-			case strategyPath == "":
-				return cli.Misuse("--strategy-file needs the name of a file, or - for standard input")
 			}
 			if file, err = readStrategyFile(env, strategyPath); err != nil {
 				return err
@@ -145,6 +129,29 @@ resources and its --site-check, --probe and --changes modes are not affected.`,
 		return env.ShowResult(w, err, func(t *cli.Table) { t.Line("fleet %s %s", w.Name, cli.PutOutcome(w.Unchanged)) })
 	})
 	return cmd
+}
+
+// setModes checks the flags --site-check, --probe and --changes, and adds those that are given to settings.
+func setModes(cmd *cobra.Command, settings *wire.FleetSettingsPatch, siteCheck, probe, changes string) error {
+	if cmd.Flags().Changed("site-check") {
+		if err := kinds.ValidateSiteCheck(siteCheck); err != nil {
+			return cli.Misuse("--site-check: %v", err)
+		}
+		settings.SiteCheck = &siteCheck
+	}
+	if cmd.Flags().Changed("probe") {
+		if !slices.Contains([]string{wire.ProbeReport, wire.ProbeRefuse, wire.ProbeOff}, probe) {
+			return cli.Misuse("--probe must be report, refuse or off, got %q", probe)
+		}
+		settings.Probe = &probe
+	}
+	if cmd.Flags().Changed("changes") {
+		if changes != wire.ChangesDependent && changes != wire.ChangesIndependent {
+			return cli.Misuse("--changes must be dependent or independent, got %q", changes)
+		}
+		settings.Changes = &changes
+	}
+	return nil
 }
 
 const labelHelp = "label, as `NAME=VALUE`; repeatable; --label \"\" removes all labels"

@@ -39,6 +39,9 @@ func wholeDocument(d manifest.Document) ([]manifest.Document, error) {
 }
 
 func readStrategyFile(env *cli.Env, path string) (*strategyFile, error) {
+	if path == "" {
+		return nil, cli.Misuse("--strategy-file needs the name of a file, or - for standard input")
+	}
 	docs, err := manifest.Reader{Stdin: env.In, Expand: wholeDocument}.ReadFile(path)
 	switch {
 	case err != nil:
