@@ -1,5 +1,5 @@
 // The requests and errors of all fleets that the user may see.
-import { path } from "../client/api";
+import { get, path } from "../client/api";
 import { useData } from "../client/live";
 import { MissingNodes, rates } from "../components/health";
 import { Chart, Numbers } from "../fleets/traffic";
@@ -10,13 +10,20 @@ const pollMs = 15_000;
 /** The time for which the nodes keep live traffic. */
 const spanSeconds = 300;
 
+/**
+ * A failure resolves to undefined: the previous figures could claim that all is well, and useData would
+ * repeat the request every second.
+ */
+function readTimeline(url: string, signal: AbortSignal): Promise<TrafficTimeline | undefined> {
+  return get<TrafficTimeline>(url, signal).catch(() => undefined);
+}
+
 /** Shows nothing without metrics, or if the node is too old to sum them. */
 export function TrafficChart({ tenant }: { tenant: string }) {
   const url = path("tenants", tenant, "traffic", "timeline");
-  const { data, error } = useData<TrafficTimeline>(url, { once: true, every: pollMs });
+  const { data } = useData(url, { once: true, every: pollMs, read: readTimeline });
   const newest = data?.intervals.at(-1);
-  // After a failed request, the previous figures could claim that all is well.
-  if (error || !data || !newest) return null;
+  if (!data || !newest) return null;
   const { intervals } = data;
   const lines = [
     { name: "requests/s", values: intervals.map((x) => x.requests_per_second) },
