@@ -130,7 +130,8 @@ function Promotion({ base, r, full = false, confirm }: { base: string; r: Rollou
   const overtaken = earlier.data?.items.filter((old) => old.superseded_by && old.from === r.from).map((old) => stepOf(old).proxies);
   const target = full ? all : Math.max(next?.proxies ?? 0, ...overtaken ?? []);
   const share = target < all ? `${target} of ${proxies(all)}` : `all ${proxies(all)}`;
-  const added = r.steps.slice(r.step).filter((step, i) => i === 0 || step.proxies <= target);
+  const catchesUp = !!next && target > next.proxies;
+  const added = r.steps.slice(r.step).filter((step, i) => i === 0 || (catchesUp && step.proxies <= target));
   const places = !full && added.every((step) => step.selector) && added.map((step) => placeOf(step.selector!)).join(" and ");
   const lead = overtaken && (!next ? <p>All proxies already have revision {r.to}. Approval completes the rollout.</p> : (
     <p>
