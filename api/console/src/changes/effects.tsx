@@ -3,6 +3,7 @@ import { ArrowRightLeft, Minus, Pencil, Plus, ShieldAlert } from "lucide-preact"
 import { useState } from "preact/hooks";
 import { figure } from "../components/health";
 import { count, few } from "../components/parts";
+import { siteName } from "../sites/siteparts";
 import type { Diff, Impact } from "../wire";
 
 export type Effects = Pick<Diff, "impact" | "impact_total" | "impact_truncated">;
@@ -34,7 +35,7 @@ function bySite(impact: Impact[]): [string, Impact[]][] {
 
 /** Names the sites that lose rules. On a phone, the list of effects may be out of view. */
 export function Removals({ of: { impact = [] } }: { of: Effects }) {
-  const sites = new Set(impact.filter((rule) => rule.effect === "removed").map((rule) => rule.site));
+  const sites = new Set(impact.filter((rule) => rule.effect === "removed").map((rule) => siteName(rule.site)));
   return sites.size ? <p class="failure">It removes rules of {few([...sites])}.</p> : null;
 }
 
@@ -72,7 +73,7 @@ function SiteEffect({ site, rules, most }: { site: string; rules: Impact[]; most
     <li class={effect}>
       <Icon size={16} aria-hidden="true" />
       <div>
-        <b>{site}</b>
+        <b>{siteName(site)}</b>
         {rules.slice(0, most).map(({ rule, detail, requests_per_second: rate }) => (
           <p key={rule}>
             <span>
