@@ -134,6 +134,11 @@ func (p *strategyPage) buildSteps() {
 
 	p.paste("[name=step-1-value]", "region=eu")
 	p.press("Add step")
+	p.paste("[name=step-2-value]", "100")
+	p.press("Save strategy")
+	p.invalid("step-2-value", "less than 100")
+	p.wantStored("null")
+	p.paste("[name=step-2-value]", "50")
 	p.click(`[aria-label="Move step 3 up"]`)
 	p.focusMatches(`[aria-label="Move step 2 up"]`)
 	p.keys(" ")

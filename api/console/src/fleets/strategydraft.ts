@@ -22,6 +22,8 @@ export interface Draft {
   /** The name of a preset, or "" for the steps and options below. */
   preset: string;
   steps: StepDraft[];
+  /** The steps are the user's, so they are kept while a preset is chosen. */
+  hasOwnSteps: boolean;
   timeout: string;
   bake: string;
   /** A percentage, without its sign. */
@@ -59,6 +61,7 @@ export function toDraft(strategy: Strategy): Draft {
   return {
     preset: typeof strategy === "string" ? strategy : "",
     steps: earlySteps(original.steps).map(toStepDraft),
+    hasOwnSteps: typeof strategy !== "string",
     timeout: shorten(original.timeout),
     bake: shorten(original.bake),
     tolerate: original.tolerate.replace("%", ""),
@@ -101,6 +104,14 @@ export function stepField(step: StepDraft, part: "target" | "value" | "bake" | "
 
 /** Validation errors by the name of their control. */
 export type FieldErrors = Record<string, string[]>;
+
+/** Finds the steps of 100%. The API accepts them, but a rollout ignores their approval and all later steps. */
+export function finalStepErrors(draft: Draft): FieldErrors | undefined {
+  const final = draft.steps.filter((step) => step.target === "percent" && Number(step.value) >= 100);
+  if (draft.preset || !final.length) return undefined;
+  const text = "Enter less than 100, or remove this step. The last step already has all remaining proxies.";
+  return Object.fromEntries(final.map((step) => [stepField(step, "value"), [text]]));
+}
 
 /** Assigns the API's validation errors to the controls. It returns undefined if one of them has no control. */
 export function errorsByField(error: unknown, draft: Draft): FieldErrors | undefined {

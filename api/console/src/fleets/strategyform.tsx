@@ -5,7 +5,7 @@ import { Field, useSubmit } from "../components/form";
 import { Command, Trouble, word } from "../components/parts";
 import type { Fleet, FleetWritten, Strategy } from "../wire";
 import { presets } from "./strategy";
-import { type Draft, errorsByField, type FieldErrors, toDraft, toStrategy } from "./strategydraft";
+import { type Draft, errorsByField, type FieldErrors, finalStepErrors, toDraft, toStrategy } from "./strategydraft";
 import { StepsEditor } from "./strategysteps";
 import { StrategySummary, strategyOf } from "./strategysummary";
 
@@ -59,17 +59,21 @@ function StrategyForm({ fleet }: { fleet: Fleet }) {
     if (restarts) form.current?.querySelector<HTMLElement>("[name=preset]:checked")?.focus();
   }, [restarts]);
 
+  function refuse(byField: FieldErrors) {
+    setErrors(byField);
+    setOutcome("Nothing was saved.");
+  }
+
   const { busy, error, onSubmit } = useSubmit(async () => {
+    setEdit({ base, draft });
     setErrors({});
     setOutcome("");
+    const invalid = finalStepErrors(draft);
+    if (invalid) return refuse(invalid);
     // A fleet's PATCH has no precondition, so compare with the leader's state just before it.
     const latest = await get<Fleet>(query(url, { consistency: "strong" }));
     setReceived(latest);
-    if (!isSame(strategyOf(latest), base)) {
-      setEdit({ base, draft });
-      setOutcome("Nothing was saved.");
-      return;
-    }
+    if (!isSame(strategyOf(latest), base)) return refuse({});
     try {
       const written = await send<FleetWritten>("PATCH", url, { settings: { strategy: toStrategy(draft) } });
       setReceived(written);
@@ -78,8 +82,7 @@ function StrategyForm({ fleet }: { fleet: Fleet }) {
     } catch (refusal) {
       const byField = errorsByField(refusal, draft);
       if (!byField) throw refusal;
-      setErrors(byField);
-      setOutcome("Nothing was saved.");
+      refuse(byField);
     }
   });
   useLayoutEffect(() => form.current?.querySelector<HTMLElement>("[aria-invalid=true]")?.focus(), [errors]);
@@ -88,7 +91,7 @@ function StrategyForm({ fleet }: { fleet: Fleet }) {
   return (
     <form ref={form} class="strategy" aria-label="Rollout strategy" onSubmit={onSubmit}>
       <div class="form">
-        <PresetChoice draft={draft} keepsSteps={typeof base !== "string"} onChange={change} />
+        <PresetChoice draft={draft} onChange={change} />
         {!draft.preset && (
           <>
             <section class="card">
@@ -136,14 +139,12 @@ interface PartProps {
 }
 
 /** Custom steps start as those of the preset that was chosen last, unless there are custom steps already. */
-function PresetChoice({ draft, keepsSteps, onChange }: PartProps & { keepsSteps: boolean }) {
-  const wasCustom = useRef(false);
+function PresetChoice({ draft, onChange }: PartProps) {
   const choices = [...presets, { name: "", title: "Custom", about: "Your own steps, bake times and approvals" }];
 
   function choose(preset: string) {
-    const fromPreset = !preset && !keepsSteps && !wasCustom.current;
-    wasCustom.current ||= !preset;
-    onChange(fromPreset ? { ...toDraft(toStrategy(draft)), preset } : { preset });
+    const fromPreset = !preset && !draft.hasOwnSteps;
+    onChange(fromPreset ? { ...toDraft(toStrategy(draft)), preset, hasOwnSteps: true } : { preset });
   }
 
   return (
