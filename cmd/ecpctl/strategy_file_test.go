@@ -84,6 +84,20 @@ func TestStrategyFileChangesOnlyTheStrategy(t *testing.T) {
 	}
 }
 
+func TestStrategyFileNotesIgnoredSteps(t *testing.T) {
+	s, _ := startAPI(t, "")
+	create := func(stdin string) *result {
+		return ecpctl(t, s, stdin, "create", "fleet", "edge", "--strategy-file", "-").exits(cli.ExitDone)
+	}
+	if r := create(gatedStrategy); strings.Contains(r.stderr, "no effect") {
+		t.Errorf("every step has an effect, but got:\n%s", r.stderr)
+	}
+	r := create("steps: [{proxies: 1}, {percent: 100, approval: true, bake: 5m}, {selector: zone=eu}]")
+	r.complains("the approval of step 2 has no effect")
+	r.complains("the bake time of step 2 has no effect")
+	r.complains("the steps after step 2 have no effect")
+}
+
 func TestStrategyFileErrors(t *testing.T) {
 	s, _ := startAPI(t, "")
 	create := func(stdin string, flags ...string) *result {

@@ -154,6 +154,7 @@ func (f *strategyFile) save(
 		f.locateErrors(err)
 		return nil, err
 	}
+	f.noteIgnoredSteps(env)
 	if old == nil || old.Settings.Strategy == nil || written.Settings.Strategy == nil {
 		return written, nil
 	}
@@ -171,4 +172,23 @@ func (f *strategyFile) save(
 		}
 	}
 	return written, nil
+}
+
+// noteIgnoredSteps names the parts of the file that the node stores, but that no rollout follows.
+func (f *strategyFile) noteIgnoredSteps(env *cli.Env) {
+	steps := f.strategy.Steps
+	last := slices.IndexFunc(steps, func(s wire.StrategyStep) bool { return s.Percent >= 100 })
+	if last < 0 {
+		return
+	}
+	if steps[last].Approval {
+		env.Note("note: the approval of step %d has no effect: a rollout pauses after a step, and this one has all proxies; "+
+			"put the approval on the step before it", last+1)
+	}
+	if steps[last].Bake != "" {
+		env.Note("note: the bake time of step %d has no effect: a step with all proxies uses the strategy's own bake", last+1)
+	}
+	if last+1 < len(steps) {
+		env.Note("note: the steps after step %d have no effect, because it has all proxies", last+1)
+	}
 }
