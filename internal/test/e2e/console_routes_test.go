@@ -98,7 +98,7 @@ func TestConsoleTraffic(t *testing.T) {
 	agent := m.run()
 	shop(t, ports[0], "/", "/", "/", "/api", "/api", "/checkout")
 	b.press("Fleets")
-	b.shows(".graph .badge.good", "^healthy$")
+	b.shows(".state .badge.good", "^healthy$")
 	b.sees("req/s")
 
 	stopPayments()
