@@ -98,11 +98,11 @@ func TestConsoleTraffic(t *testing.T) {
 	agent := m.run()
 	shop(t, ports[0], "/", "/", "/", "/api", "/api", "/checkout")
 	b.press("Fleets")
-	b.shows(".state .badge.good", "^healthy$")
+	b.shows("tbody .badge.good", "^healthy$")
 	b.sees("req/s")
 
 	stopPayments()
-	b.shows(".state .badge.bad", "^failing$")
+	b.shows("tbody .badge.bad", "^failing$")
 	b.sees("payments", "Healthy")
 	b.accessible()
 	b.picture("console-fleets")

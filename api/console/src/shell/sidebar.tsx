@@ -68,8 +68,8 @@ export function Sidebar({ address, user }: { address: Address; user: Whoami }) {
             </a>
           )}
         </nav>
-        <Account user={user} />
       </div>
+      <Account user={user} />
     </header>
   );
 }
