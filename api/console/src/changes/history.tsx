@@ -12,7 +12,7 @@ import { comparisonUrl, readComparison, readRevisions } from "./reads";
 import { RevertDialog, type Undoable } from "./revert";
 import { ChangeSummary } from "./summary";
 import type { ComponentChildren } from "preact";
-import type { Fleet, RolloutList } from "../wire";
+import type { Fleet, Revision, RolloutList } from "../wire";
 
 export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
   const base = path("tenants", tenant, "fleets", fleet.name);
@@ -60,7 +60,7 @@ export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
               <tr key={r.revision} class={r.revision === to ? "chosen" : ""}>
                 <td><a href={`${here}?from=${r.revision - 1}&to=${r.revision}`} aria-label={`Revision ${r.revision}`}>{r.revision}</a>{r.revision === fleet.revision && <> <small class="tag">current</small></>}</td>
                 <td>
-                  {withoutOverrides(r.message)}{r.rollback_of ? <small> (rollback to {r.rollback_of})</small> : null}{r.revert_of ? <small> (revert of {r.revert_of})</small> : null}
+                  {withoutOverrides(r.message)}<UndoNote of={r} />
                   <div class="hint">{summary(r)}</div>
                   <div class="failure">{withoutOverrides(outcomes.get(r.revision)!.reason ?? "")}</div>
                 </td>
@@ -76,6 +76,13 @@ export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
       <Command text={`ecpctl get revisions --fleet ${word(fleet.name)}`} />
     </section>
   );
+}
+
+/** Says what a revert or a rollback refers to, unless its message does, as the default messages do. */
+function UndoNote({ of: { message, rollback_of, revert_of } }: { of: Revision }) {
+  const other = rollback_of || revert_of;
+  if (!other || message.endsWith(`revision ${other}`)) return null;
+  return <small> ({rollback_of ? "rollback to" : "revert of"} {other})</small>;
 }
 
 /** children are the buttons that undo a change. */
