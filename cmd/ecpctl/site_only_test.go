@@ -93,4 +93,23 @@ func TestFleetOperatorRemovesASiteWithACertificate(t *testing.T) {
 			"ecpctl certificates delete shop.example.com")
 		operator("", "sites export").exits(cli.ExitDone).omits("shop.example.com")
 	}
+
+	// Deleting a certificate that is still in use would let it expire.
+	const (
+		before       = "  shop.example.com: {targets: 10.0.0.5:80, alias: [a.example.com, b.example.com]}\n  d.test: {delete: true}\n"
+		dropsAliases = "  shop.example.com: {targets: 10.0.0.5:80}\n"
+		sharesSecret = "  shop.example.com: {delete: true}\n  d.test: {targets: 10.0.0.5:80, secret: shop.example.com}\n"
+	)
+	for _, c := range []struct{ after, line string }{
+		{dropsAliases, "sites apply -f -"},
+		{sharesSecret, "sites apply -f -"},
+		{sharesSecret, "sites apply -f - --wait"},
+	} {
+		admin(kept+before, "sites apply -f -").exits(cli.ExitDone)
+		got := operator(kept+c.after, c.line).exits(cli.ExitDone).
+			complains("run: ecpctl certificates delete a.example.com && ecpctl certificates delete b.example.com")
+		if strings.Contains(got.stderr, "certificates delete shop.example.com") {
+			t.Errorf("%q recommends deleting a certificate that is in use: %s", c.line, got.stderr)
+		}
+	}
 }

@@ -226,32 +226,64 @@ func (o *order) put(ctx context.Context, host string, in wire.ManagedCertificate
 	return nil
 }
 
-// ReleaseCertificate stops renewing the certificates that the site no longer uses, unless something
-// else does. This step comes last, so that a failed change cannot leave a site without renewals.
-func (c *Change) ReleaseCertificate(ctx context.Context, t Tenant) error {
-	if err := c.releaseMain(ctx, t); err != nil {
-		return err
-	}
-	return c.releaseAliases(ctx, t)
+// ReleaseError is the error of [Change.ReleaseCertificate].
+type ReleaseError struct {
+	// Names are the certificates that could not be released. Only those are safe to delete by hand: the
+	// site may still use its own, and another site may use one that this site has dropped.
+	Names []string
+	// cause is the first failure.
+	cause error
 }
 
-func (c *Change) releaseAliases(ctx context.Context, t Tenant) error {
-	if !IsAutomatic(c.Result.Previous) {
-		return nil
+func (e *ReleaseError) Error() string {
+	return fmt.Sprintf("release the certificate %s: %v", strings.Join(e.Names, ", "), e.cause)
+}
+
+func (e *ReleaseError) Unwrap() error { return e.cause }
+
+// DeleteCommand returns the command line that completes the release.
+func (e *ReleaseError) DeleteCommand() string {
+	commands := make([]string, len(e.Names))
+	for i, name := range e.Names {
+		commands[i] = "ecpctl certificates delete " + wire.ShellWord(name)
 	}
-	for _, alias := range c.Result.Previous.Alias {
-		if IsAutomatic(c.Result.Spec) && slices.Contains(c.Result.Spec.Alias, alias) {
-			continue
+	return strings.Join(commands, " && ")
+}
+
+// add records the result of releasing one certificate.
+func (e *ReleaseError) add(name string, err error) {
+	if err != nil {
+		e.Names = append(e.Names, name)
+		e.cause = cmp.Or(e.cause, err)
+	}
+}
+
+// ReleaseCertificate stops renewing the certificates that the site no longer uses, unless something
+// else does. This step comes last, so that a failed change cannot leave a site without renewals.
+// Any error is a [*ReleaseError].
+func (c *Change) ReleaseCertificate(ctx context.Context, t Tenant) error {
+	failure := &ReleaseError{}
+	failure.add(c.Host, c.releaseMain(ctx, t))
+	if IsAutomatic(c.Result.Previous) {
+		for _, alias := range c.Result.Previous.Alias {
+			failure.add(alias, c.releaseAlias(ctx, t, alias))
 		}
-		x, err := t.Certificate(ctx, alias)
-		if x != nil {
-			err = c.stopRenewal(ctx, t, alias)
-		}
-		if err != nil {
-			return fmt.Errorf("release the certificate of the alias %s: %w", alias, err)
-		}
+	}
+	if failure.cause != nil {
+		return failure
 	}
 	return nil
+}
+
+func (c *Change) releaseAlias(ctx context.Context, t Tenant, alias string) error {
+	if IsAutomatic(c.Result.Spec) && slices.Contains(c.Result.Spec.Alias, alias) {
+		return nil
+	}
+	x, err := t.Certificate(ctx, alias)
+	if err != nil || x == nil {
+		return err
+	}
+	return c.stopRenewal(ctx, t, alias)
 }
 
 func (c *Change) releaseMain(ctx context.Context, t Tenant) error {

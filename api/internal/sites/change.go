@@ -258,10 +258,11 @@ func (x *siteChange) release() {
 	if x.keepCertificate {
 		return
 	}
-	if err := x.ReleaseCertificate(x.c.Ctx, x.tenant); err != nil {
+	err := x.ReleaseCertificate(x.c.Ctx, x.tenant)
+	if failure, ok := errors.AsType[*site.ReleaseError](err); ok {
 		x.Result.Notices = append(x.Result.Notices, wire.FieldError{Path: "tls", Detail: fmt.Sprintf(
-			"certificate %s may still be renewed (%s); repeat the request, or run: ecpctl certificates delete %s",
-			x.Host, problem.From(err).Detail, wire.ShellWord(x.Host))})
+			"certificate %s may still be renewed (%s); once no site needs it, run: %s",
+			strings.Join(failure.Names, ", "), problem.From(err).Detail, failure.DeleteCommand())})
 	}
 }
 

@@ -71,14 +71,14 @@ func (t siteTenant) Issuers(context.Context) (all []wire.Issuer, err error) {
 }
 
 func (t siteTenant) FleetUsingSecret(ctx context.Context, name string) (string, error) {
-	if err := t.authorize(); err != nil {
-		return "", err
-	}
 	st, err := t.s.node.ConfirmedState(ctx) // it must include the site's change
 	if err != nil {
 		return "", err
 	}
 	for f := range st.Fleets(t.c.Param("tenant"), "") {
+		if !t.c.HasRole(f.GetName()) {
+			continue
+		}
 		rev, _ := st.Revision(f.GetTenant(), f.GetName(), 0)
 		for _, url := range rev.Types() {
 			for res := range rev.Resources(url) {
@@ -88,7 +88,7 @@ func (t siteTenant) FleetUsingSecret(ctx context.Context, name string) (string, 
 			}
 		}
 	}
-	return "", nil
+	return "", t.authorize() // a fleet's operator may not learn whether the other fleets use it
 }
 
 func (t siteTenant) PutIssuer(_ context.Context, name string, in wire.IssuerPut) error {

@@ -3,6 +3,7 @@ package site
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
@@ -72,21 +73,17 @@ func (e *exposure) releaseCertificate(ctx context.Context) error {
 	}
 	err := e.ReleaseCertificate(ctx, tenant{e.c})
 	e.sayActions()
+	failure, failed := errors.AsType[*site.ReleaseError](err)
+	if !failed {
+		return err
+	}
 	if client.CodeOf(err) == wire.CodeForbidden {
-		unused := certificatesOnlyIn(e.Host, e.Result.Previous, e.Result.Spec)
-		if len(unused) == 0 { // an earlier run has changed the site
-			unused = []string{e.Host}
-		}
-		notice := stillRenewed(unused)
+		notice := stillRenewed(failure)
 		e.Result.Notices = append(e.Result.Notices, notice)
 		e.Advise([]wire.FieldError{notice})
 		return nil
 	}
-	if err == nil {
-		return nil
-	}
-	return cli.WithHint(err, "The site's certificate may still be renewed. "+
-		"Run the command again, or: ecpctl certificates delete "+wire.ShellWord(e.Host))
+	return cli.WithHint(err, "The site's certificate may still be renewed. Run the command again, or: "+failure.DeleteCommand())
 }
 
 // certificateWait returns how long a command may still wait for one certificate.

@@ -2,9 +2,9 @@ package site
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
@@ -53,8 +53,7 @@ func (r *setRun) releaseCertificates(ctx context.Context) error {
 	}()
 	for i := range r.result.Sites {
 		o := &r.result.Sites[i]
-		unused := certificatesOnlyIn(o.Host, o.Previous, o.Spec)
-		if len(unused) == 0 {
+		if len(certificatesOnlyIn(o.Host, o.Previous, o.Spec)) == 0 {
 			continue
 		}
 		c := site.Change{Host: o.Host, Fleet: r.f.Fleet, Result: wire.SiteChanged{Previous: o.Previous, Spec: o.Spec}}
@@ -65,8 +64,9 @@ func (r *setRun) releaseCertificates(ctx context.Context) error {
 		actions = append(actions, c.Result.Actions...)
 		o.Actions = append(o.Actions, c.Result.Actions...)
 		o.CertificateDeleted = c.Result.CertificateDeleted
-		if client.CodeOf(err) == wire.CodeForbidden {
-			notice := stillRenewed(unused)
+		failure, failed := errors.AsType[*site.ReleaseError](err)
+		if failed && client.CodeOf(err) == wire.CodeForbidden {
+			notice := stillRenewed(failure)
 			notices = append(notices, notice)
 			o.Notices = append(o.Notices, notice)
 		} else if err != nil {
@@ -79,13 +79,9 @@ func (r *setRun) releaseCertificates(ctx context.Context) error {
 
 // stillRenewed is the notice for a caller who may change a site, but not its certificates. The change has
 // succeeded, and repeating it would not help.
-func stillRenewed(names []string) wire.FieldError {
-	commands := make([]string, len(names))
-	for i, name := range names {
-		commands[i] = "ecpctl certificates delete " + wire.ShellWord(name)
-	}
+func stillRenewed(failure *site.ReleaseError) wire.FieldError {
 	return wire.FieldError{Detail: fmt.Sprintf("the certificate for %s is still renewed, because stopping that needs the operator role "+
-		"for the whole tenant; ask such an operator to run: %s", cli.NameSome(names), strings.Join(commands, " && "))}
+		"for the whole tenant; ask such an operator to run: %s", cli.NameSome(failure.Names), failure.DeleteCommand())}
 }
 
 // newCertificates returns the certificates that the change has given to sites.
