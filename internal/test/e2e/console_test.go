@@ -154,7 +154,7 @@ func (b *browser) picture(name string) {
 		width          int64
 	}{{"-phone-dark", "dark", 390}, {"-dark", "dark", 1440}, {"-phone", "light", 390}, {"", "light", 1440}} {
 		b.does("choose the colours", fmt.Sprintf(`document.documentElement.style.colorScheme = %q, ""`, view.scheme))
-		b.resize(view.width)
+		b.fitPage(view.width)
 		image, err := chromedp.Run(b.ctx, chromedp.FullScreenshot(100))
 		if err == nil {
 			err = os.WriteFile(filepath.Join(dir, name+view.suffix+".png"), image, 0o644)
@@ -162,6 +162,21 @@ func (b *browser) picture(name string) {
 		if err != nil {
 			b.t.Fatal(err)
 		}
+	}
+	b.resize(1440)
+}
+
+// fitPage makes the window as high as the page, because the sidebar and the dialogs end with the window.
+func (b *browser) fitPage(width int64) {
+	b.t.Helper()
+	const sidebarHeight, maxHeight = 760, 4000
+	b.resize(width)
+	height, err := chromedp.Run(b.ctx, chromedp.Evaluate[int64]("document.documentElement.scrollHeight"))
+	if err == nil {
+		err = chromedp.Do(b.ctx, chromedp.EmulateViewport(width, min(max(height, sidebarHeight), maxHeight)))
+	}
+	if err != nil {
+		b.t.Fatal(err)
 	}
 }
 
