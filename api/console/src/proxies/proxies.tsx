@@ -86,9 +86,9 @@ function ProxyTable({ tenant, proxies, withFleet }: { tenant: string; proxies: P
   );
 }
 
-export function ProxyState({ proxy }: { proxy: Proxy }) {
+export function ProxyState({ proxy, brief }: { proxy: Proxy; brief?: boolean }) {
   const restarting = proxy.restarting && <> <Badge state="suspect">keeps restarting</Badge></>;
-  if (proxy.status !== "connected") return <><Badge state="disconnected" />{restarting}{proxy.problem && <small> {proxy.problem.detail}</small>}</>;
+  if (proxy.status !== "connected") return <><Badge state="disconnected" />{restarting}{proxy.problem && !brief && <small> {proxy.problem.detail}</small>}</>;
   return (
     <>
       <Badge state={proxy.sync} />

@@ -26,11 +26,12 @@ export function ProxyPage({ tenant, id }: { tenant: string; id: string }) {
   }, [polls, reload]);
   if (!p) return <main><h1>{id}</h1><Trouble error={error} />{error?.status === 404 && <ProxyHistory tenant={tenant} id={id} />}</main>;
   const rejections = Object.entries(p.types).filter(([, t]) => t.rejected);
+  const problem = rejections.length ? undefined : p.problem;
   const retry = async () => { await send("POST", base + "/retry"); reload(); };
   return (
     <main>
-      <div class="row"><h1>{p.id}</h1><ProxyState proxy={p} /></div>
-      {p.problem && !rejections.length && <div class="trouble" role="alert"><p>{p.problem.detail}</p><p>Next step: {p.problem.next}</p></div>}
+      <div class="row"><h1>{p.id}</h1><ProxyState proxy={p} brief={!!problem} /></div>
+      {problem && <div class="trouble" role="alert"><p>{problem.detail}</p><p>Next step: {problem.next}</p></div>}
       {rejections.length > 0 && (
         <section class="card attention" aria-label="Rejections">
           <h2>Rejected configuration</h2>
