@@ -35,3 +35,9 @@ func (c *Client) TrafficSummaries(ctx context.Context, cursor string, fleets ...
 	query := queryOf("cursor", cursor, "fleets", strings.Join(fleets, ","))
 	return fetch[wire.TrafficSummaries](ctx, c, c.ofTenant("traffic"), query)
 }
+
+// TrafficTimeline returns the requests and errors of the last five minutes. If fleet is empty, it sums
+// all fleets that the caller may see.
+func (c *Client) TrafficTimeline(ctx context.Context, fleet string) (*wire.TrafficTimeline, error) {
+	return fetch[wire.TrafficTimeline](ctx, c, c.ofTenant("traffic", "timeline"), queryOf("fleet", fleet))
+}

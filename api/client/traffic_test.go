@@ -19,6 +19,11 @@ func readTraffic(t *testing.T, c *client.Client) {
 	if traffic.Health != wire.TrafficNoData || len(summaries.Items) != 1 || summaries.Items[0].Fleet != "edge" {
 		t.Errorf("got the traffic %+v and the summaries %+v", traffic, summaries)
 	}
+	timeline, err := c.TrafficTimeline(ctx, "edge")
+	must(t, err)
+	if timeline.Intervals == nil || len(timeline.Intervals) != 0 {
+		t.Errorf("got the timeline %+v, want an empty list without metrics", timeline)
+	}
 	routes, err := c.RouteMap(ctx, "edge", client.RouteMapQuery{Revision: 2, Search: "shop", Limit: 5})
 	must(t, err)
 	if routes.Revision != 2 {
