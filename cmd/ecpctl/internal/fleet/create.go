@@ -65,7 +65,7 @@ func createFleet(env *cli.Env) *cobra.Command {
 		Example: `  ecpctl fleets create edge
   ecpctl fleets create edge --label team=web --revision-history-limit 200
   ecpctl fleets create staging --strategy canary
-  ecpctl fleets create staging --strategy-file strategy.yaml
+  echo 'steps: [{proxies: 1}, {percent: 100}]' | ecpctl fleets create staging --strategy-file -
   ecpctl fleets create staging --site-check report
   ecpctl fleets create shared --changes independent
   ecpctl fleets create staging --replace --strategy canary`,
