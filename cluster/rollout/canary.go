@@ -65,12 +65,38 @@ func (j *judgement) canariesVouch() bool {
 		return j.wait(j.now.Add(pollEvery))
 	case len(v.Silent) > 0:
 		return j.replace(j.silence(v.Silent[0]))
+	case len(v.Gone) > 0 && len(j.droppedCanaries()) > 0:
+		v.Gone = slices.Concat(j.droppedCanaries(), v.Gone)
+		return j.failLost()
 	case len(v.Gone) > 0:
 		return j.replace("no longer connected: " + strings.Join(v.Gone, ", "))
 	case len(trial.Canaries) == 0:
 		return j.replace("no proxy of the step is connected")
 	}
 	return true
+}
+
+// droppedCanaries returns the lost canaries that have left a step without a replacement, because they are
+// held. Apply would overlook them if they are of another build, and risk one more proxy.
+func (j *judgement) droppedCanaries() (ids []string) {
+	trial := j.r.Trial
+	if !j.named() || trial.Replaced != "" {
+		return nil
+	}
+	f, _ := j.st.Fleet(j.r.Tenant, j.r.Fleet)
+	for _, a := range trial.Absent {
+		wasCanary := slices.Contains(j.current.Reach.Proxies, a.Proxy) && !slices.Contains(trial.Canaries, a.Proxy)
+		if wasCanary && rolloutstate.IsSetAside(f, a.Proxy) {
+			ids = append(ids, a.Proxy)
+		}
+	}
+	return ids
+}
+
+// failLost fails the rollout because of the proxies that the verdict lists as gone, and returns false.
+func (j *judgement) failLost() bool {
+	why := "proxies disconnected after they received the change: " + strings.Join(j.verdict.Gone, ", ")
+	return j.fail(checkAccepted, fsmpb.Rollout_LOST, why)
 }
 
 func (j *judgement) replace(why string) bool {
@@ -165,7 +191,7 @@ func (j *judgement) survived() bool {
 		return j.wait(deadline)
 	}
 	j.verdict.Gone = gone
-	return j.fail(checkAccepted, fsmpb.Rollout_LOST, "proxies disconnected after they received the change: "+strings.Join(gone, ", "))
+	return j.failLost()
 }
 
 // onlyProxy reports whether the step was planned for a fleet with at most one proxy.

@@ -69,6 +69,15 @@ func (j *Judgement) record() *fsmpb.RolloutVerdict {
 	}
 }
 
+// stateAfter returns the state to which a verdict would lead.
+func (j *Judgement) stateAfter(v *fsmpb.RolloutVerdict) *fsm.State {
+	command := &fsmpb.Command{Op: &fsmpb.Command_StepRollouts{
+		StepRollouts: &fsmpb.StepRollouts{Verdicts: []*fsmpb.RolloutVerdict{v}},
+	}}
+	after, _, _ := j.st.Apply(j.st.Index()+1, &fsmpb.Entry{Stamp: j.now.UnixNano(), Commands: []*fsmpb.Command{command}})
+	return after
+}
+
 // assign gives a subject another role, and returns its new entry.
 func (j *Judgement) assign(s *subject, role fsmpb.Experiment_Subject_Role) *subject {
 	s = proto.CloneOf(s)

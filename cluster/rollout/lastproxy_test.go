@@ -1,0 +1,107 @@
+package rollout
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
+
+// holdAfterChange delivers a harmless change, and restarts a proxy until it is held.
+func (w *world) holdAfterChange(e *envoy) {
+	w.change()
+	w.sleep(5 * time.Second)
+	w.keepKilling(e, 5*time.Second)
+	w.untilRole(e, held)
+	e.sick = false
+}
+
+func TestLastProxyIsNotRetriedWithFailedRevision(t *testing.T) {
+	scripted(t, "aaa", func(w *world) {
+		last := w.envoys[2]
+		w.holdAfterChange(last)
+		holding := fsm.Preset("now")
+		holding.Hold = true
+		w.setStrategy(holding)
+		w.poison(onLoad, "a")
+		w.sleep(10 * time.Minute)
+		w.want(fsmpb.Rollout_PAUSED)
+		if last.stream == 0 {
+			w.t.Fatalf("the failed revision has taken down the last proxy: %v", w.fleet())
+		}
+
+		w.control(fsmpb.ControlRollout_ABORT)
+		w.until(time.Minute, "the end of the hold", func() bool { return w.roleOf(last) != held })
+	})
+}
+
+func TestRolloutFailsIfOnlyHeldProxyRemains(t *testing.T) {
+	scripted(t, "aa", func(w *world) {
+		last := w.envoys[1]
+		w.holdAfterChange(last)
+		w.setStrategy(fsm.Preset("now"))
+		w.poison(onLoad, "a")
+		if undo := w.untilUndone(5 * time.Minute); undo.Cause != fsmpb.Rollout_LOST {
+			w.t.Errorf("the rollback is not due to the loss: %v", undo)
+		}
+		if revision, crashed := w.victims[last.id]; crashed {
+			w.t.Errorf("revision %d has taken down the last proxy", revision)
+		}
+		w.untilStable(10*time.Minute, w.fleet().Revision)
+	})
+}
+
+// The step waits for the test of its held canary, and the other canary shows that the fleet survives the change.
+func TestHeldCanaryIsRetriedBesideSteadyOne(t *testing.T) {
+	scripted(t, "aaa", func(w *world) {
+		w.setStrategy(custom(&fsmpb.StrategyStep{Proxies: 2, BakeMs: 30_000}))
+		undone := w.countUndone()
+		w.change()
+		canaries, e := w.rollout().Trial.Canaries, w.canary()
+		w.restartSick(e)
+		w.keepKilling(e, 5*time.Second)
+		w.untilRole(e, held)
+		e.sick = false
+		for _, other := range w.envoys {
+			if !slices.Contains(canaries, other.id) {
+				w.kill(other)
+			}
+		}
+		w.untilRole(e, retried)
+		if w.fleet().Proof.Spread != 1 {
+			w.t.Errorf("the step has passed without the test: %v", w.rollout())
+		}
+		w.untilStable(5*time.Minute, 2)
+		w.wantNoRollback(undone)
+	})
+}
+
+// A hold takes the only proxy of a build out of the step. Its loss still counts.
+func TestHeldCanaryAndLostCanaryAreTwoLosses(t *testing.T) {
+	scripted(t, "aaaab", func(w *world) {
+		alone := w.envoys[4]
+		w.afterCrash = func(e *envoy) {
+			if e == alone {
+				w.restartAfter(time.Second)(e)
+			}
+		}
+		// The proxy looks sick, and another of its build has only just left. It is therefore held, instead of
+		// causing a rollback.
+		for range 2 {
+			w.restartSick(alone)
+			w.sleep(40 * time.Second)
+		}
+		other := w.add("b")
+		w.sleep(time.Second)
+		w.kill(other)
+		w.sleep(11 * time.Second)
+		w.poison(onLoad, "ab")
+		w.untilRole(alone, held)
+		w.untilUndone(3 * time.Minute)
+		if len(w.victims) > 2 {
+			w.t.Errorf("the change has taken down more than its two canaries: %v", w.victims)
+		}
+	})
+}
