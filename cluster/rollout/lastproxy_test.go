@@ -18,22 +18,55 @@ func (w *world) holdAfterChange(e *envoy) {
 	e.sick = false
 }
 
-func TestLastProxyIsNotRetriedWithFailedRevision(t *testing.T) {
-	scripted(t, "aaa", func(w *world) {
-		last := w.envoys[2]
-		w.holdAfterChange(last)
-		holding := fsm.Preset("now")
-		holding.Hold = true
-		w.setStrategy(holding)
-		w.poison(onLoad, "a")
-		w.sleep(10 * time.Minute)
-		w.want(fsmpb.Rollout_PAUSED)
-		if last.stream == 0 {
-			w.t.Fatalf("the failed revision has taken down the last proxy: %v", w.fleet())
-		}
+func TestLastProxyStaysHeldBesideFailedRevision(t *testing.T) {
+	t.Parallel()
+	// The restarts before and during a hold decide how it would end.
+	for name, restarts := range map[string]struct{ before, during int }{
+		"retry":           {},
+		"excuse":          {during: 3},
+		"end of the test": {before: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scripted(t, "aaa", func(w *world) {
+				last := w.envoys[2]
+				restart := func(times int) {
+					for range times {
+						w.restartSick(last)
+						w.sleep(40 * time.Second)
+					}
+				}
+				restart(restarts.before)
+				w.holdAfterChange(last)
+				holding := fsm.Preset("now")
+				holding.Hold = true
+				w.setStrategy(holding)
+				w.poison(onLoad, "a")
+				w.sleep(10 * time.Second)
+				restart(restarts.during)
+				w.sleep(30 * time.Minute)
+				w.want(fsmpb.Rollout_PAUSED)
+				if last.stream == 0 {
+					w.t.Fatalf("the failed revision has taken down the last proxy: %v", w.fleet())
+				}
 
-		w.control(fsmpb.ControlRollout_ABORT)
-		w.until(time.Minute, "the end of the hold", func() bool { return w.roleOf(last) != held })
+				w.control(fsmpb.ControlRollout_ABORT)
+				w.until(time.Minute, "the end of the hold", func() bool { return w.roleOf(last) != held })
+			})
+		})
+	}
+}
+
+// The other proxies survive the paused revision, so its loss must not postpone the test of an older one.
+func TestLossInPausedRolloutHidesNoCrash(t *testing.T) {
+	scripted(t, "aaab", func(w *world) {
+		w.crashBuildB()
+		w.untilRole(w.envoys[3], held)
+		w.setStrategy(fsm.Preset("now"))
+		w.change()
+		w.control(fsmpb.ControlRollout_PAUSE)
+		w.sleep(time.Second)
+		w.kill(w.envoys[0])
+		w.untilUndone(5 * time.Minute)
 	})
 }
 

@@ -48,6 +48,9 @@ func Judge(st *fsm.State, f *fsmpb.Fleet, bake time.Duration, now time.Time) *Ju
 	// Each stage expects the changes of the previous ones in the state.
 	for _, stage := range []func(){j.reviewSubjects, j.judgeRetries, j.judgeLoops, j.judgeUptimes} {
 		stage()
+		if j.Verdict == nil {
+			j.spareLastProxy()
+		}
 		if j.Verdict == nil && (len(j.changes) > 0 || j.rebake) {
 			j.Verdict = j.record()
 		}
