@@ -135,7 +135,11 @@ func (h *Hasher) Run(ctx context.Context) error {
 		}
 		isEndHashed = isEndHashed || next.state == end.state
 		cost := h.hash(ctx, next)
-		pausedUntil = time.Now().Add(pauseFactor * cost)
+		pause := pauseFactor * cost
+		pausedUntil = time.Now().Add(pause)
+		if pause > time.Duration(h.period) {
+			h.log.Info("hashing the state was slow, so the next comparison is postponed", "took", cost, "pause", pause)
+		}
 	}
 	return nil
 }
