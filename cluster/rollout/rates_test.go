@@ -273,16 +273,23 @@ func (c crash) compareLevels(t *testing.T, seed uint64, builds string) {
 	t.Helper()
 	for _, preset := range []string{"prove", "canary", "now"} {
 		for _, x := range []writer{{}, {writesClusters, 10 * time.Second}, {writesClusters, 2 * time.Minute}} {
-			isUndone := func(level uint32) (result bool) {
+			tryAt := func(level uint32) (isUndone bool, after time.Duration) {
 				inWorldAt(t, level, seed, builds, func(w *world) {
 					w.setStrategy(fsm.Preset(preset))
 					w.afterCrash = w.restartAfter(oneOf(w, time.Second, 3*time.Second, 10*time.Second))
 					w.beside(x)
-					result, _ = c.try(w)
+					isUndone, after = c.try(w)
 				})
-				return result
+				return isUndone, after
 			}
-			if isUndone(fsm.LevelSpans) && !isUndone(fsm.SupportedLevel) {
+			// A crash after the bake time is caught only if restarts extend that time. They no longer do
+			// ten minutes after the oldest unstable write, which can be a minute older than the change.
+			wasUndone, after := tryAt(fsm.LevelSpans)
+			isPastDeadline := c.uptime > time.Minute && after > 9*time.Minute
+			if !wasUndone || isPastDeadline {
+				continue
+			}
+			if isUndone, _ := tryAt(fsm.SupportedLevel); !isUndone {
 				t.Errorf("%s, %v, seed %d: the change is no longer undone", preset, x, seed)
 			}
 		}
