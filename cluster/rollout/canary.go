@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
@@ -65,32 +66,43 @@ func (j *judgement) canariesVouch() bool {
 		return j.wait(j.now.Add(pollEvery))
 	case len(v.Silent) > 0:
 		return j.replace(j.silence(v.Silent[0]))
-	case len(v.Gone) > 0 && len(j.droppedCanaries()) > 0:
-		v.Gone = slices.Concat(j.droppedCanaries(), v.Gone)
-		return j.failLost()
 	case len(v.Gone) > 0:
-		return j.replace("no longer connected: " + strings.Join(v.Gone, ", "))
+		return j.replaceLost()
 	case len(trial.Canaries) == 0:
 		return j.replace("no proxy of the step is connected")
 	}
 	return true
 }
 
-// droppedCanaries returns the lost canaries that have left a step without a replacement, because they are
-// held. Apply would overlook them if they are of another build, and risk one more proxy.
-func (j *judgement) droppedCanaries() (ids []string) {
-	trial := j.r.Trial
-	if !j.named() || trial.Replaced != "" {
-		return nil
-	}
+// replaceLost replaces the canaries that the verdict lists as gone, unless that would risk one more
+// proxy after a second loss. Apply overlooks the loss of a proxy that has been held since.
+func (j *judgement) replaceLost() bool {
+	v, trial := j.verdict, j.r.Trial
+	j.replace("no longer connected: " + strings.Join(v.Gone, ", "))
 	f, _ := j.st.Fleet(j.r.Tenant, j.r.Fleet)
+	var held []string
 	for _, a := range trial.Absent {
-		wasCanary := slices.Contains(j.current.Reach.Proxies, a.Proxy) && !slices.Contains(trial.Canaries, a.Proxy)
-		if wasCanary && rolloutstate.IsSetAside(f, a.Proxy) {
-			ids = append(ids, a.Proxy)
+		if rolloutstate.IsSetAside(f, a.Proxy) && !slices.Contains(trial.Canaries, a.Proxy) {
+			held = append(held, a.Proxy)
 		}
 	}
-	return ids
+	if len(held) == 0 || !j.reachesAnotherProxy() {
+		return false
+	}
+	v.Gone, v.Gates = slices.Concat(held, v.Gone), nil
+	return j.failLost()
+}
+
+// reachesAnotherProxy reports whether the verdict would choose a replacement from outside the step.
+func (j *judgement) reachesAnotherProxy() bool {
+	after, _ := simulate(j.st, j.verdict)
+	r, _ := after.Rollout(j.r.Tenant, j.r.Fleet, j.r.To)
+	id := r.GetTrial().GetReplacement()
+	if id == "" || id == j.r.Trial.Replacement {
+		return false
+	}
+	place := fsm.Place(j.r.Tenant, j.r.Fleet, id)
+	return j.st.Delivery(j.r.Tenant, j.r.Fleet).RevisionFor(id, place, j.proxy(id)) < j.r.Trial.First
 }
 
 // failLost fails the rollout because of the proxies that the verdict lists as gone, and returns false.

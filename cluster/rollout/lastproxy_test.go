@@ -138,3 +138,45 @@ func TestHeldCanaryAndLostCanaryAreTwoLosses(t *testing.T) {
 		}
 	})
 }
+
+// A held member of a step is connected again, but its loss still counts.
+func TestHeldMemberAndLostCanaryAreTwoLosses(t *testing.T) {
+	scripted(t, "aaaaa", func(w *world) {
+		w.setStrategy(custom(&fsmpb.StrategyStep{Percent: 40}))
+		for _, e := range w.envoys {
+			for range 2 { // a proxy that looks sick is held, instead of causing a rollback
+				w.restartSick(e)
+				w.sleep(40 * time.Second)
+			}
+		}
+		w.poison(onLoad, "a")
+		canary := w.canary()
+		w.afterCrash = func(e *envoy) {
+			if e != canary {
+				w.restartAfter(time.Second)(e)
+			}
+		}
+		w.untilUndone(3 * time.Minute)
+		if len(w.victims) > 2 {
+			w.t.Errorf("the change has taken down more than its step: %v", w.victims)
+		}
+	})
+}
+
+// The revision before a paused failure has never crashed the canary, so it must not be accused.
+func TestRestartsAfterPausedFailureAccuseItsRollout(t *testing.T) {
+	scripted(t, "aaaa", func(w *world) {
+		holding := fsm.Preset("prove")
+		holding.Hold = true
+		w.setStrategy(holding)
+		w.change()
+		w.sleep(40 * time.Second)
+		w.afterCrash = w.restartAfter(time.Second)
+		failed := w.poison(onLoad, "a").Revision
+		canary := w.canary()
+		w.untilRole(canary, held)
+		if s := fsm.SubjectOf(w.fleet().Experiment, canary.id); s.LastAccused < failed {
+			w.t.Errorf("revision %d has crashed the canary, but it accuses others: %v", failed, s)
+		}
+	})
+}
