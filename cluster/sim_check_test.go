@@ -137,19 +137,32 @@ func (s *simulation) verdict(drawing string) error {
 	ops := s.reverts.surviving(s.history.Take())
 	errs := slices.Clone(s.checks.errs)
 	if s.final != nil {
-		errs = append(errs, history.Present(ops, writersOf(s.final)), s.archiveVerdict(ops))
+		errs = append(errs, history.Present(ops, s.writers()), s.archiveVerdict(ops))
 	}
 	errs = append(errs, history.Check(ops, drawing))
 	return errors.Join(errs...)
 }
 
-// writersOf returns the revisions of all fleets by the operation that wrote them.
-func writersOf(st *fsm.State) map[int][]uint64 {
+// writers returns the revisions of all fleets in the final state, by the operation that wrote them.
+// In a long schedule, the oldest have exceeded the history limit, and are only in the archive.
+func (s *simulation) writers() map[int][]uint64 {
+	const historyLimit = 100
 	found := map[int][]uint64{}
-	for f := range st.Fleets(fsm.DefaultTenant, "") {
-		for r := range st.Revisions(fsm.DefaultTenant, f.Name, 0) {
+	for f := range s.final.Fleets(fsm.DefaultTenant, "") {
+		for r := range s.final.Revisions(fsm.DefaultTenant, f.Name, 0) {
 			id := operationOf(r.Info.GetMessage())
 			found[id] = append(found[id], r.Info.GetRevision())
+		}
+	}
+	for _, ev := range s.archived {
+		created := ev.GetRevisionCreated()
+		f, _ := s.final.Fleet(ev.Tenant, ev.Fleet)
+		if created == nil || created.Revision+historyLimit > f.GetRevision() {
+			continue
+		}
+		if _, kept := s.final.Revision(ev.Tenant, ev.Fleet, created.Revision); !kept {
+			id := operationOf(created.Message)
+			found[id] = append(found[id], created.Revision)
 		}
 	}
 	return found
