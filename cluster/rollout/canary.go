@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
@@ -67,48 +66,11 @@ func (j *judgement) canariesVouch() bool {
 	case len(v.Silent) > 0:
 		return j.replace(j.silence(v.Silent[0]))
 	case len(v.Gone) > 0:
-		return j.replaceLost()
+		return j.replace("no longer connected: " + strings.Join(v.Gone, ", "))
 	case len(trial.Canaries) == 0:
 		return j.replace("no proxy of the step is connected")
 	}
 	return true
-}
-
-// replaceLost replaces the canaries that the verdict lists as gone, unless that would risk one more
-// proxy after a second loss. Apply overlooks the loss of a proxy that has been held since.
-func (j *judgement) replaceLost() bool {
-	v, trial := j.verdict, j.r.Trial
-	j.replace("no longer connected: " + strings.Join(v.Gone, ", "))
-	f, _ := j.st.Fleet(j.r.Tenant, j.r.Fleet)
-	var held []string
-	for _, a := range trial.Absent {
-		if rolloutstate.IsSetAside(f, a.Proxy) && !slices.Contains(trial.Canaries, a.Proxy) {
-			held = append(held, a.Proxy)
-		}
-	}
-	if len(held) == 0 || !j.reachesAnotherProxy() {
-		return false
-	}
-	v.Gone, v.Gates = slices.Concat(held, v.Gone), nil
-	return j.failLost()
-}
-
-// reachesAnotherProxy reports whether the verdict would choose a replacement from outside the step.
-func (j *judgement) reachesAnotherProxy() bool {
-	after, _ := simulate(j.st, j.verdict)
-	r, _ := after.Rollout(j.r.Tenant, j.r.Fleet, j.r.To)
-	id := r.GetTrial().GetReplacement()
-	if id == "" || id == j.r.Trial.Replacement {
-		return false
-	}
-	place := fsm.Place(j.r.Tenant, j.r.Fleet, id)
-	return j.st.Delivery(j.r.Tenant, j.r.Fleet).RevisionFor(id, place, j.proxy(id)) < j.r.Trial.First
-}
-
-// failLost fails the rollout because of the proxies that the verdict lists as gone, and returns false.
-func (j *judgement) failLost() bool {
-	why := "proxies disconnected after they received the change: " + strings.Join(j.verdict.Gone, ", ")
-	return j.fail(checkAccepted, fsmpb.Rollout_LOST, why)
 }
 
 func (j *judgement) replace(why string) bool {
@@ -203,7 +165,7 @@ func (j *judgement) survived() bool {
 		return j.wait(deadline)
 	}
 	j.verdict.Gone = gone
-	return j.failLost()
+	return j.fail(checkAccepted, fsmpb.Rollout_LOST, "proxies disconnected after they received the change: "+strings.Join(gone, ", "))
 }
 
 // onlyProxy reports whether the step was planned for a fleet with at most one proxy.

@@ -120,6 +120,10 @@ func (j *Judgement) requestRebake(s *subject, before int64) {
 	// Apply refuses to bake a revision that has a reverted change. Repeating that verdict would fill the log.
 	v := j.record()
 	v.Rebake = true
-	f, _ := j.stateAfter(v).Fleet(j.f.Tenant, j.f.Name)
+	command := &fsmpb.Command{Op: &fsmpb.Command_StepRollouts{
+		StepRollouts: &fsmpb.StepRollouts{Verdicts: []*fsmpb.RolloutVerdict{v}},
+	}}
+	after, _, _ := j.st.Apply(j.st.Index()+1, &fsmpb.Entry{Stamp: j.now.UnixNano(), Commands: []*fsmpb.Command{command}})
+	f, _ := after.Fleet(j.f.Tenant, j.f.Name)
 	j.rebake = f.Proof.BakingSince >= before
 }

@@ -48,9 +48,6 @@ func Judge(st *fsm.State, f *fsmpb.Fleet, bake time.Duration, now time.Time) *Ju
 	// Each stage expects the changes of the previous ones in the state.
 	for _, stage := range []func(){j.reviewSubjects, j.judgeRetries, j.judgeLoops, j.judgeUptimes} {
 		stage()
-		if j.Verdict == nil {
-			j.spareLastProxy()
-		}
 		if j.Verdict == nil && (len(j.changes) > 0 || j.rebake) {
 			j.Verdict = j.record()
 		}
@@ -70,15 +67,6 @@ func (j *Judgement) record() *fsmpb.RolloutVerdict {
 	return &fsmpb.RolloutVerdict{
 		Tenant: j.f.Tenant, Fleet: j.f.Name, Action: fsmpb.RolloutVerdict_EXPERIMENT, Experiment: e, Rebake: j.rebake,
 	}
-}
-
-// stateAfter returns the state to which a verdict would lead.
-func (j *Judgement) stateAfter(v *fsmpb.RolloutVerdict) *fsm.State {
-	command := &fsmpb.Command{Op: &fsmpb.Command_StepRollouts{
-		StepRollouts: &fsmpb.StepRollouts{Verdicts: []*fsmpb.RolloutVerdict{v}},
-	}}
-	after, _, _ := j.st.Apply(j.st.Index()+1, &fsmpb.Entry{Stamp: j.now.UnixNano(), Commands: []*fsmpb.Command{command}})
-	return after
 }
 
 // assign gives a subject another role, and returns its new entry.

@@ -19,7 +19,7 @@ func (j *Judgement) hasWitness(p restarted) bool {
 		if s.GetRole() == held || !isComparable || !j.runsSteadily(q, earlier.At) {
 			return false
 		}
-		return revisionOf(delivery, q) >= earlier.Revision
+		return delivery.RevisionFor(q.Id, fsm.Place(q.Tenant, q.Fleet, q.Id), q) >= earlier.Revision
 	})
 }
 
