@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -23,6 +24,8 @@ type replica struct {
 	state  atomic.Pointer[fsm.State]
 	hashes atomic.Int64
 	stop   func()
+	// logged may be read only after stop.
+	logged strings.Builder
 }
 
 // startReplica starts a replica at index 1. Each hash first calls slowly, unless that is nil.
@@ -34,7 +37,7 @@ func startReplica(t *testing.T, slowly func(io.Writer) error) *replica {
 		{Op: &fsmpb.Command_InitCluster{InitCluster: &fsmpb.InitCluster{Identity: identity}}},
 	}})
 	r.state.Store(st)
-	r.Hasher = NewHasher(DefaultPeriod, r.state.Load, slog.New(slog.DiscardHandler))
+	r.Hasher = NewHasher(DefaultPeriod, r.state.Load, slog.New(slog.NewTextHandler(&r.logged, nil)))
 	r.write = func(st *fsm.State, w io.Writer) error {
 		r.hashes.Add(1)
 		if slowly != nil {
@@ -179,6 +182,28 @@ func TestHashingPausesAndOnlyTheNewestStateWaits(t *testing.T) {
 				}
 				time.Sleep(time.Second + DefaultPeriod.pollEvery() + c.took)
 				r.wantIndexes(2, 4)
+			})
+		})
+	}
+}
+
+func TestPauseBeyondAPeriodIsLogged(t *testing.T) {
+	for name, c := range map[string]struct {
+		steps    int
+		isLogged bool
+	}{
+		"pause of one period": {steps: 600},
+		"longer pause":        {steps: 601, isLogged: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := startReplica(t, takes(c.steps, 10*time.Millisecond))
+				time.Sleep(time.Minute)
+				r.wantIndexes(1)
+				r.stop()
+				if log := r.logged.String(); strings.Contains(log, "postponed") != c.isLogged {
+					t.Errorf("the log is %q, want a postponement: %t", log, c.isLogged)
+				}
 			})
 		})
 	}
