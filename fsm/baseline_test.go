@@ -2,6 +2,7 @@ package fsm_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/org/envoy-control-plane/fsm"
@@ -118,7 +119,9 @@ func (w protectingWalk) advancing() *fsmpb.Command {
 	r, proof := w.running(), w.fleet().Proof
 	c := verdict("edge", r.GetTo(), r.GetStep(), fsmpb.RolloutVerdict_ADVANCE)
 	if rolloutstate.PhaseOf(r) == rolloutstate.Delivering {
-		verdictOf(c).Protects = w.lacks(r.From, r.To) || proof.OutdatedBaseline > 0 && w.lacks(proof.Stable, r.To)
+		lacks := func(n uint64) bool { return w.lacks(n, r.To) }
+		replacesBaseline := proof.OutdatedBaseline > 0 && slices.ContainsFunc(rolloutstate.NextBaselines(proof), lacks)
+		verdictOf(c).Protects = lacks(r.From) || replacesBaseline
 	}
 	return c
 }

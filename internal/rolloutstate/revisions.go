@@ -1,6 +1,10 @@
 package rolloutstate
 
-import "github.com/org/envoy-control-plane/fsm/fsmpb"
+import (
+	"slices"
+
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
 
 // Baseline returns the newest of a fleet's revisions that has delivered a protection to all proxies, or
 // the stable revision if that is newer.
@@ -13,6 +17,14 @@ func BaselineOf(proof *fsmpb.Proof) uint64 {
 		baseline = max(baseline, n)
 	}
 	return baseline
+}
+
+// NextBaselines returns the revisions that can be a fleet's baseline between the end of an outdated
+// one and the stability of the rollout that ends it. A protection that any of them lacks makes that
+// rollout's revision the baseline.
+func NextBaselines(proof *fsmpb.Proof) []uint64 {
+	remaining := BaselineOf(&fsmpb.Proof{Stable: proof.GetStable(), Protected: proof.GetProtected()})
+	return slices.Compact([]uint64{proof.GetStable(), remaining, max(remaining, proof.GetBaking())})
 }
 
 // IsInSpan reports whether a revision is after a fleet's stable one, and not after its newest.
