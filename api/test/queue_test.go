@@ -68,6 +68,32 @@ func TestStarvationAfterALossSuggestsAQueue(t *testing.T) {
 	})
 }
 
+// The verdict that replaces a fleet's only canary counts no proxy, so no later revision is queued.
+func TestStarvationAfterAReplacementIsReported(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := newRestartingFleet(t, 1)
+		p.change(numberedCluster(2))
+		rollout, _ := p.ledger.st.Rollout("default", "edge", 0)
+		canary, _ := p.ledger.st.Proxy("default", rollout.GetTrial().GetCanaries()[0])
+		report(t, p.ledger, 100, &fsmpb.ProxyReport{
+			Tenant: "default", Id: canary.GetId(), Stream: canary.GetStreams()[0].GetNumber(),
+			Report: &fsmpb.ProxyReport_Disconnected_{Disconnected: &fsmpb.ProxyReport_Disconnected{Last: true}},
+		})
+		time.Sleep(30 * time.Second)
+		p.decide(&fsmpb.RolloutVerdict{To: 2, Action: fsmpb.RolloutVerdict_REPLACE, Gone: []string{canary.GetId()}})
+
+		time.Sleep(24 * time.Second)
+		p.change(numberedCluster(3))
+		if body := p.get(problemsPath).raw; bytes.Contains(body, []byte("RolloutStarved")) {
+			t.Errorf("the rollout is starved before five periods: %s", body)
+		}
+		time.Sleep(time.Second)
+		p.change(numberedCluster(4))
+		contains(t, string(p.get(problemsPath).raw), "RolloutStarved", "for 25s", "write less often")
+	})
+}
+
 // reportPending makes the nodes report that these proxies have accepted only an old revision.
 func (r *rig) reportPending(revision uint64, ids ...string) {
 	fleet := &fsmpb.FleetAnswer{}

@@ -77,12 +77,36 @@ func IsStarved(f *fsmpb.Fleet, running *fsmpb.Rollout) bool {
 	return late >= starvedPeriods
 }
 
-// periodsUntil returns the time from a rollout's oldest change to a log time. The unit is its period: the
-// time for which its steps bake.
+// StarvedReplacementSince returns the log time since which newer revisions have kept a replacement
+// canary from finishing, or 0 if that is not long enough for starvation. r and canary may be nil.
+//
+// IsStarved misses this case. A step whose canaries were all lost counts no proxy until its next
+// verdict, so the rollout is not under way, and neither queues revisions nor passes on its delay.
+func StarvedReplacementSince(r *fsmpb.Rollout, canary *fsmpb.Proxy) int64 {
+	if r.GetPendingSince() == 0 || !IsOpen(r) {
+		return 0
+	}
+	isUncounted := IsProgressing(r) && r.GetSteps()[r.GetStep()].GetProxies() == 0
+	if !isUncounted || len(canary.GetStreams()) == 0 {
+		return 0
+	}
+	since := max(r.GetTrial().GetSince(), ConnectedAt(canary))
+	if time.Duration(r.GetStartedAt()-since) < (fixPeriods+starvedPeriods)*periodOf(r) {
+		return 0
+	}
+	return since
+}
+
+// periodsUntil returns the number of periods from a rollout's oldest change to a log time.
 func periodsUntil(r *fsmpb.Rollout, at int64) int64 {
+	return (at - r.GetPendingSince()) / int64(periodOf(r))
+}
+
+// periodOf returns a rollout's period: the time for which its steps bake.
+func periodOf(r *fsmpb.Rollout) time.Duration {
 	var period time.Duration
 	for _, step := range r.Steps {
 		period += time.Duration(step.Step.BakeMs) * time.Millisecond
 	}
-	return (at - r.PendingSince) / int64(max(period, minPeriod))
+	return max(period, minPeriod)
 }
