@@ -58,6 +58,25 @@ func TestBaselineKeepsALoginThatAnEarlierProtectedRevisionLacks(t *testing.T) {
 	})
 }
 
+// After the failed undo, the login is no longer on record, and an ordinary change removes it.
+func TestBaselineRegainsALoginWhenItsRemovalIsAborted(t *testing.T) {
+	scripted(t, "aaa", func(w *world) {
+		open, _ := w.state.Revision("default", "edge", 1)
+		w.deliverLogin()
+		w.rollBackTo(1)
+		w.control(fsmpb.ControlRollout_ABORT)
+		w.exchange(login, "other")
+		w.arrives(0, 5)
+		w.control(fsmpb.ControlRollout_ABORT)
+
+		served, _ := w.state.Revision("default", "edge", w.fleet().Proof.Spread)
+		baseline, _ := w.state.Revision("default", "edge", fsm.Baseline(w.fleet()))
+		if !addsLogin(open, served) || !addsLogin(open, baseline) {
+			w.t.Errorf("the served revision has the login: %t, but the proof is %v", addsLogin(open, served), w.fleet().Proof)
+		}
+	})
+}
+
 func (w *world) rollBackTo(revision uint64) {
 	w.apply(&fsmpb.Command{Op: &fsmpb.Command_RollbackFleet{RollbackFleet: &fsmpb.RollbackFleet{
 		Tenant: "default", Fleet: "edge", To: revision, Force: true,

@@ -19,9 +19,9 @@ func BaselineOf(proof *fsmpb.Proof) uint64 {
 	return baseline
 }
 
-// NextBaselines returns the revisions that can be a fleet's baseline between the end of an outdated
-// one and the stability of the rollout that ends it. A protection that any of them lacks makes that
-// rollout's revision the baseline.
+// NextBaselines returns the stable revision, and those that can be a fleet's baseline between the end
+// of an outdated one and the stability of the rollout that ends it. A protection that any of them
+// lacks makes that rollout's revision the baseline.
 func NextBaselines(proof *fsmpb.Proof) []uint64 {
 	remaining := BaselineOf(&fsmpb.Proof{Stable: proof.GetStable(), Protected: proof.GetProtected()})
 	return slices.Compact([]uint64{proof.GetStable(), remaining, max(remaining, proof.GetBaking())})
