@@ -3,6 +3,7 @@ package api_test
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -83,14 +84,27 @@ func TestStarvationAfterAReplacementIsReported(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		p.decide(&fsmpb.RolloutVerdict{To: 2, Action: fsmpb.RolloutVerdict_REPLACE, Gone: []string{canary.GetId()}})
 
-		time.Sleep(24 * time.Second)
-		p.change(numberedCluster(3))
-		if body := p.get(problemsPath).raw; bytes.Contains(body, []byte("RolloutStarved")) {
-			t.Errorf("the rollout is starved before five periods: %s", body)
+		written := 2
+		writeAfter := func(d time.Duration) string {
+			time.Sleep(d)
+			written++
+			p.change(numberedCluster(written))
+			return string(p.get(problemsPath).raw)
 		}
-		time.Sleep(time.Second)
-		p.change(numberedCluster(4))
-		contains(t, string(p.get(problemsPath).raw), "RolloutStarved", "for 25s", "write less often")
+		for range 24 {
+			if body := writeAfter(time.Second); strings.Contains(body, "RolloutStarved") {
+				t.Fatalf("the rollout is starved before five periods: %s", body)
+			}
+		}
+		contains(t, writeAfter(time.Second), "RolloutStarved", "for 25s", "write less often")
+		if body := writeAfter(time.Hour); strings.Contains(body, "RolloutStarved") {
+			t.Errorf("a single write starves the rollout: %s", body)
+		}
+
+		rollout, _ = p.ledger.st.Rollout("default", "edge", 0)
+		replacement := rollout.GetTrial().GetReplacement()
+		p.reportPending(1, replacement)
+		contains(t, writeAfter(time.Second), "RolloutStarved", "1 proxy ("+replacement+") ")
 	})
 }
 
