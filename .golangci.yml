@@ -54,11 +54,11 @@ linters:
     depguard:
       rules:
         fsm:
-          files: ["**/fsm/*.go", "**/internal/rolloutstate/*.go", "!$test"]
+          files: ["**/fsm/*.go", "**/fsm/rolloutstate/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/org/envoy-control-plane/fsm/, github.com/org/envoy-control-plane/internal/rolloutstate]
+          allow: [github.com/org/envoy-control-plane/fsm/, github.com/org/envoy-control-plane/fsm/rolloutstate]
           deny:
-            - {pkg: github.com/org/envoy-control-plane, desc: fsm imports only internal/rolloutstate of our other packages}
+            - {pkg: github.com/org/envoy-control-plane, desc: fsm imports only fsm/rolloutstate of our other packages}
             - {pkg: context, desc: &pure "fsm does no I/O: no clock, randomness, goroutine, log, metric, context"}
             - {pkg: crypto/rand, desc: *pure}
             - {pkg: log, desc: *pure}
@@ -122,11 +122,11 @@ linters:
           deny:
             - {pkg: github.com/org/envoy-control-plane, desc: "api/wire imports none of ours: clients link it"}
         envoyfile:
-          files: ["**/api/envoyfile/*.go", "!$test"]
+          files: ["**/internal/envoy/envoyfile/*.go", "!$test"]
           list-mode: lax
           allow: [github.com/org/envoy-control-plane/internal/envoy/xdscluster]
           deny:
-            - {pkg: github.com/org/envoy-control-plane, desc: "api/envoyfile imports internal/envoy/xdscluster only: clients link it"}
+            - {pkg: github.com/org/envoy-control-plane, desc: "internal/envoy/envoyfile imports internal/envoy/xdscluster only: clients link it"}
         kinds:
           files: ["**/internal/gateway/kinds/*.go", "**/internal/gateway/policyapi/*.go", "**/internal/envoy/xdscluster/*.go", "**/internal/envoy/names/*.go", "!$test"]
           list-mode: strict
@@ -142,12 +142,12 @@ linters:
           list-mode: lax
           allow:
             - github.com/org/envoy-control-plane/api/client
-            - github.com/org/envoy-control-plane/api/envoyfile
+            - github.com/org/envoy-control-plane/internal/envoy/envoyfile
             - github.com/org/envoy-control-plane/api/wire
-            - github.com/org/envoy-control-plane/deploy/bootstrap
+            - github.com/org/envoy-control-plane/internal/envoy/bootstrap
             - github.com/org/envoy-control-plane/internal/apitoken
             - github.com/org/envoy-control-plane/internal/atomicfile
-            - github.com/org/envoy-control-plane/cmd/build
+            - github.com/org/envoy-control-plane/internal/build
             - github.com/org/envoy-control-plane/cmd/ecpctl
             - github.com/org/envoy-control-plane/cmd/internal/advice
             - github.com/org/envoy-control-plane/cmd/internal/inputfile
@@ -155,10 +155,10 @@ linters:
             - github.com/org/envoy-control-plane/cmd/internal/loopback
             - github.com/org/envoy-control-plane/cmd/internal/manifest
             - github.com/org/envoy-control-plane/cmd/internal/printable
-            - github.com/org/envoy-control-plane/cmd/pki
+            - github.com/org/envoy-control-plane/internal/pki
             - github.com/org/envoy-control-plane/internal/envoy/names
             - github.com/org/envoy-control-plane/internal/envoy/proxyless
-            - github.com/org/envoy-control-plane/internal/gateway/credentials
+            - github.com/org/envoy-control-plane/internal/envoy/credentials
             - github.com/org/envoy-control-plane/internal/gateway/kinds
             - github.com/org/envoy-control-plane/internal/gateway/oidcdiscovery
             - github.com/org/envoy-control-plane/internal/gateway/policyapi
@@ -166,13 +166,13 @@ linters:
             - github.com/org/envoy-control-plane/internal/site
           deny:
             - {pkg: github.com/org/envoy-control-plane, desc: "ecpctl reaches the cluster through api/client only"}
-        # deploy/local starts processes: only commands, generators and tests do that.
+        # internal/test/local starts processes: only commands, generators and tests do that.
         local:
           files: ["!**/cmd/**/*.go", "!**/deploy/**/*.go", "!**/internal/test/**/*.go", "!**/gen/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/org/envoy-control-plane/deploy/bootstrap]
+          allow: [github.com/org/envoy-control-plane/internal/envoy/bootstrap]
           deny:
-            - {pkg: github.com/org/envoy-control-plane/deploy, desc: "deploy/local is for cmd, generators and tests"}
+            - {pkg: github.com/org/envoy-control-plane/deploy, desc: "internal/test/local is for cmd, generators and tests"}
         everywhere:
           deny:
             - {pkg: github.com/golang/protobuf, desc: google.golang.org/protobuf has taken its place}
@@ -274,7 +274,7 @@ linters:
       - ^\.tools/
     rules:
       # The clock is forbidden to the core, and to what decides and makes what proxies are sent.
-      - path-except: ^(fsm|internal/rolloutstate|xds/content|xds/session)/[^/]+\.go$
+      - path-except: ^(fsm|fsm/rolloutstate|xds/content|xds/session)/[^/]+\.go$
         linters: [forbidigo]
         text: no clock here
       - path: _test\.go$
@@ -294,7 +294,7 @@ linters:
         linters: [gochecknoglobals]
         source: ^\s*(var )?(version|commit)\s+=
       # Starts programs by name or path, and another user reads what it fetched.
-      - path: (^deploy/local/|^internal/test/internal/emulator/|/gen/)
+      - path: (^internal/test/local/|^internal/test/internal/emulator/|/gen/)
         linters: [gosec]
         text: G204|G301|G302|G306
 

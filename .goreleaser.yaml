@@ -18,8 +18,8 @@ builds:
     tags: [grpcnotrace]
     ldflags:
       - -s -w
-      - -X github.com/org/envoy-control-plane/cmd/build.version=v{{ .Version }}
-      - -X github.com/org/envoy-control-plane/cmd/build.commit={{ .FullCommit }}
+      - -X github.com/org/envoy-control-plane/internal/build.version=v{{ .Version }}
+      - -X github.com/org/envoy-control-plane/internal/build.commit={{ .FullCommit }}
     mod_timestamp: "{{ .CommitTimestamp }}"
     goos: [linux]
     goarch: [amd64, arm64]
@@ -58,7 +58,7 @@ archives:
     name_template: "ecp-agent_{{ .Version }}_{{ .Os }}_{{ .Arch }}"
     files: *manual
 
-# "make host-packages" also reads this list; see deploy/packages/nfpmconfig.
+# "make host-packages" also reads this list; see internal/tools/nfpmconfig.
 nfpms:
   - id: packages
     ids: [envoy-control-plane, ecpctl]

@@ -8,7 +8,7 @@ COPY . .
 ARG VERSION=dev
 ARG REVISION=unknown
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
-    build=github.com/org/envoy-control-plane/cmd/build \
+    build=github.com/org/envoy-control-plane/internal/build \
     && CGO_ENABLED=0 go build -tags grpcnotrace -trimpath -gcflags=all=-dwarf=false -ldflags "-s -w -X ${build}.version=${VERSION} -X ${build}.commit=${REVISION}" \
     -o /out/ ./cmd/envoy-control-plane ./cmd/ecpctl \
     && mkdir /out/data

@@ -15,7 +15,7 @@ MODULE  := github.com/org/envoy-control-plane
 # Property tests use a fixed seed, except in make soak.
 export RAPID_SEED ?= 1
 
-include deploy/local/tools.mk
+include internal/tools/tools.mk
 
 # Options, as in make run DEV_FLAGS='--port-offset 1000', make bench BENCH=Write,
 # make fuzz FUZZTIME=5m, make soak MOVES=10000 FAULTS=8h KILLS=1000, make simulate SCHEDULES=20000.
@@ -45,7 +45,7 @@ LAZY_GC := GOGC=400 GOMEMLIMIT=1GiB
 COMMANDS := ./cmd/...
 
 # The protobuf messages of released versions.
-PROTOBUF_RECORD := deploy/released/interfaces/protobuf.binpb
+PROTOBUF_RECORD := internal/test/released/interfaces/protobuf.binpb
 
 # The licence notices that every archive, package and image contains.
 NOTICES := deploy/packages/THIRD_PARTY_NOTICES
@@ -75,7 +75,7 @@ proxies: build ## Connect simulated proxies to the cluster of make run, until Ct
 .PHONY: build
 build: ## Build the binaries into bin/
 	@mkdir -p bin
-	$(LAZY_GC) $(GO) build -ldflags '-s -w -X $(MODULE)/cmd/build.version=$(VERSION) -X $(MODULE)/cmd/build.commit=$(COMMIT)' -o bin/ $(COMMANDS)
+	$(LAZY_GC) $(GO) build -ldflags '-s -w -X $(MODULE)/internal/build.version=$(VERSION) -X $(MODULE)/internal/build.commit=$(COMMIT)' -o bin/ $(COMMANDS)
 
 # One MB is left for the image's other files.
 .PHONY: size-check
@@ -87,7 +87,7 @@ size-check: build ## Check that the binaries fit the size limit of the image
 console: $(ESBUILD) $(CONSOLE_LIBRARIES) $(CONSOLE_TYPES) ## Bundle the web console; the next build embeds it
 	@cd api/console && $(ESBUILD) src/main.tsx src/main.css src/index.html src/icon.svg --outdir=dist --bundle --minify \
 	  --target=es2022 --format=esm --jsx=automatic --jsx-import-source=preact --loader:.html=copy --loader:.svg=copy --log-level=warning
-	@$(GO) run ./deploy/packages/gen -console >>api/console/dist/main.js
+	@$(GO) run ./internal/tools/notices -console >>api/console/dist/main.js
 
 # The session code is a bundle of its own, which the tests load once for each simulated tab.
 .PHONY: test-console
@@ -295,13 +295,13 @@ SUITES ?= $(notdir $(filter-out %/postgres,$(ALL_SUITES)))
 compat: build test-tools ## Run a release's black-box tests against today's programs (RELEASE, SUITES, TESTS=regexp); needs root
 	@MAKEFLAGS= $(GO) run ./internal/test/compat -root '$(CURDIR)' -release '$(RELEASE)' -tests '$(value TESTS)' $(SUITES)
 
-include deploy/local/soak.mk
+include internal/tools/soak.mk
 
 # The node has no network access, so everything is downloaded and built before it starts.
 .PHONY: node-test
 node-test: export ECP_UPGRADE_FROM ?= 8e015195
 node-test: build envoys $(DEFINITIONS) $(POLICY_CRDS) ## Test the Kubernetes guide, an upgrade, network policies and pod failures on a real kubelet (TESTS=regexp); needs root
-	$(GO) run ./deploy/released/stage $(ECP_UPGRADE_FROM) true
+	$(GO) run ./internal/test/released/stage $(ECP_UPGRADE_FROM) true
 	cd internal/test/kubernetes && ECP_BUILT=1 $(GO_TEST) $(FULL) -timeout 1h -exec $(CURDIR)/internal/test/node/run.sh -v -run 'RealNode/($(value TESTS))'
 
 .PHONY: coverage
@@ -330,7 +330,7 @@ windows-check: ## Type-check ecpctl for Windows
 
 .PHONY: api-check
 api-check: $(GOTESTSUM) ## Check that the Go API is compatible with earlier releases; needs the git history
-	@$(FULL_TEST) -run TestGoAPICompatibility ./deploy/released
+	@$(FULL_TEST) -run TestGoAPICompatibility ./internal/test/released
 
 .PHONY: format
 format: $(GOLANGCI_LINT) $(CONSOLE_LIBRARIES) ## Format the Go source and the console
@@ -344,13 +344,13 @@ proto: $(BUF) ## Regenerate only the protobuf code
 	$(BUF) generate
 
 .PHONY: generate
-generate: $(BUF) console envoy ## Regenerate code, the console bundle, docs/reference, the licence notices and the records in deploy/released
+generate: $(BUF) console envoy ## Regenerate code, the console bundle, docs/reference, the licence notices and the records in internal/test/released
 	$(BUF) breaking --against $(PROTOBUF_RECORD)
 	$(BUF) build --as-file-descriptor-set --exclude-source-info -o $(PROTOBUF_RECORD)
 	$(BUF) generate
 	$(GO) generate ./...
-	$(GO) run ./deploy/packages/gen >$(NOTICES)
-	ECP_GENERATE=1 $(GO_TEST) -run 'Reference|Released' ./api/openapi/checker ./api/wire ./cmd/ecp-agent ./cmd/ecpctl ./cmd/envoy-control-plane/... ./deploy/released ./internal/agent/agentapi ./internal/diagnosis ./internal/gateway/ingress
+	$(GO) run ./internal/tools/notices >$(NOTICES)
+	ECP_GENERATE=1 $(GO_TEST) -run 'Reference|Released' ./internal/test/checker ./api/wire ./cmd/ecp-agent ./cmd/ecpctl ./cmd/envoy-control-plane/... ./internal/test/released ./internal/agent/agentapi ./internal/diagnosis ./internal/gateway/ingress
 	ECP_GENERATE=1 $(GO_TEST) -run GeneratedSchemas ./internal/gateway/document
 
 # This is no part of make generate, because a pinned level is frozen. The first run of the tests records
@@ -363,7 +363,7 @@ pins: ## Pin the behaviour of Apply at the feature levels that have no pins yet,
 
 .PHONY: generate-check
 generate-check: ## Check that the generated files are up to date
-	@sums() { git ls-files -co --exclude-standard '*.pb.go' '*_gen.go' api/console/dist internal/gateway/document/schemas docs/reference deploy/released $(NOTICES) | xargs sha256sum; }; \
+	@sums() { git ls-files -co --exclude-standard '*.pb.go' '*_gen.go' api/console/dist internal/gateway/document/schemas docs/reference internal/test/released $(NOTICES) | xargs sha256sum; }; \
 	before="$$(sums)"; $(MAKE) --no-print-directory generate; \
 	diff <(echo "$$before") <(sums) || { echo "generated files were out of date and have been regenerated: commit them"; exit 1; }
 
@@ -378,7 +378,7 @@ manifests: $(HELM) ## Copy the alert rules into the Helm chart and render deploy
 deploy-check: $(HELM) $(KUBECTL_VALIDATE) $(KUBE_SCORE) $(ACTIONLINT) $(HADOLINT) ## Lint the Helm chart, the manifests, the workflows and the Dockerfile
 	@$(ACTIONLINT)
 	@$(HADOLINT) Dockerfile
-	@HELM=$(HELM) KUBECTL_VALIDATE=$(KUBECTL_VALIDATE) KUBE_SCORE=$(KUBE_SCORE) deploy/helm/check.sh
+	@HELM=$(HELM) KUBECTL_VALIDATE=$(KUBECTL_VALIDATE) KUBE_SCORE=$(KUBE_SCORE) internal/test/helm/check.sh
 
 .PHONY: kubernetes-cluster
 kubernetes-cluster: envoy ## Run an emulated Kubernetes cluster, for manual tests of the chart

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // BenchmarkStore measures how fast a new leader stores the events that wait in

@@ -11,10 +11,11 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/archive"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 var errDead = errors.New("dead")
@@ -154,7 +155,7 @@ func TestTwoThatBothBelieveThatTheyLead(t *testing.T) {
 func TestDatabaseDownAndBack(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	pg, err := local.StartPostgres(t.Context(), local.PostgresOptions{Dir: dir, NoSync: true})
+	pg, err := launch.StartPostgres(t.Context(), launch.PostgresOptions{Dir: dir, NoSync: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +176,7 @@ func TestDatabaseDownAndBack(t *testing.T) {
 	if _, err := w.History(t.Context(), "default", wire.HistoryQuery{}); fsm.CodeOf(err) != fsm.CodeUnavailable {
 		t.Fatalf("history: %v", err)
 	}
-	pg, err = local.StartPostgres(t.Context(), local.PostgresOptions{Dir: dir, Port: port, NoSync: true})
+	pg, err = launch.StartPostgres(t.Context(), launch.PostgresOptions{Dir: dir, Port: port, NoSync: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // kindsOf reads all pages of a history, and returns the kinds of its events, oldest first.

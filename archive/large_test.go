@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // TestHistoryPagesEndInBytes: a page ends at 8 MB, be its events in memory or in the database, and has one

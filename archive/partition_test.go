@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/archive"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const partitionsOf = `SELECT string_agg(c.relname, ' ' ORDER BY c.relname) FROM pg_inherits i

@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/local/launch"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // With round robin, consecutive transactions of a client use different server connections.
@@ -34,7 +34,7 @@ func startPgBouncer(t *testing.T, dsn string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ports, err := local.FreePorts(1)
+	ports, err := launch.FreePorts(1)
 	if err != nil {
 		t.Fatal(err)
 	}

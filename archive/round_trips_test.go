@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // fewestRoundTrips returns the round trips of a read. It takes the best of several attempts, because the

@@ -14,15 +14,15 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/archive"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // pair is a primary and its asynchronous standby.
 type pair struct {
 	t                *testing.T
-	primary, standby *local.Postgres
+	primary, standby *launch.Postgres
 	link             *proxy // between them
 }
 
@@ -30,24 +30,24 @@ func newPair(t *testing.T) *pair {
 	t.Helper()
 	dir := t.TempDir()
 	p := &pair{t: t}
-	first := p.start(local.PostgresOptions{Dir: filepath.Join(dir, "one")})
+	first := p.start(launch.PostgresOptions{Dir: filepath.Join(dir, "one")})
 	if err := first.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	two := filepath.Join(dir, "two")
-	if err := local.CopyPostgres(t.Context(), first, two); err != nil {
+	if err := launch.CopyPostgres(t.Context(), first, two); err != nil {
 		t.Fatal(err)
 	}
-	p.primary = p.start(local.PostgresOptions{Dir: filepath.Join(dir, "one"), Port: first.Port})
+	p.primary = p.start(launch.PostgresOptions{Dir: filepath.Join(dir, "one"), Port: first.Port})
 	p.link = newProxy(t, p.primary.URL)
-	p.standby = p.start(local.PostgresOptions{Dir: two, Follow: p.link.url})
+	p.standby = p.start(launch.PostgresOptions{Dir: two, Follow: p.link.url})
 	return p
 }
 
-func (p *pair) start(o local.PostgresOptions) *local.Postgres {
+func (p *pair) start(o launch.PostgresOptions) *launch.Postgres {
 	p.t.Helper()
 	o.NoSync = true
-	server, err := local.StartPostgres(p.t.Context(), o)
+	server, err := launch.StartPostgres(p.t.Context(), o)
 	if err != nil {
 		p.t.Fatal(err)
 	}

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/recheck"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func issueToken(name string) *fsmpb.Command {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func TestAutoscaledNodeIsAMemberOnlyWhileItRuns(t *testing.T) {

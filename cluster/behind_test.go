@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // neverBehind watches the sites for longer than a node needs to find that it is behind.

@@ -19,8 +19,8 @@ import (
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
 	"github.com/org/envoy-control-plane/cluster/store"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // disk is a log store whose writes can be slow, hang or fail.

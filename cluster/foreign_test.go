@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // twoClusters starts a production cluster that still dials the address of the first of three empty

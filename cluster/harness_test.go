@@ -15,10 +15,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/org/envoy-control-plane/deploy/local/launch"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // site is the configuration and the disk of a node, over restarts.

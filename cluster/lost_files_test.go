@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // startOnlyVoter starts a cluster of one node, and waits for the last update of its identity. That

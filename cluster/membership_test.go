@@ -20,9 +20,9 @@ import (
 	"github.com/org/envoy-control-plane/cluster/gossip"
 	"github.com/org/envoy-control-plane/cluster/internal/placement"
 	"github.com/org/envoy-control-plane/cluster/transport"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // grown makes a cluster of the first sites. The others join it.

@@ -10,10 +10,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/org/envoy-control-plane/deploy/history"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/divergence"
+	"github.com/org/envoy-control-plane/internal/test/history"
 )
 
 // simArchive stands in for Postgres and for the SQL in package archive. Whether a writer may claim

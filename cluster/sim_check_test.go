@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/org/envoy-control-plane/cluster/store"
-	"github.com/org/envoy-control-plane/deploy/history"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/test/history"
 )
 
 // hashEvery is how many entries lie between two comparisons of the nodes' states: hashing

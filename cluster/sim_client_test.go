@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/history"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/history"
 )
 
 const (

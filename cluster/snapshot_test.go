@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // Snapshots compact the log. A node that is behind the log, and one with an empty disk,

@@ -11,9 +11,9 @@ import (
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
 	"github.com/org/envoy-control-plane/cluster/internal/statecheck"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/diagnosis"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const shortCheckPeriod = statecheck.Period(4 * time.Second)

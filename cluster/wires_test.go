@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/cluster/gossip"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // wires is the network of the nodes in tests.

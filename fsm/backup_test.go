@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // take makes the present state of another cluster available to m as a backup.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
 // From LevelExperiments on, held and starting proxies get a fleet's baseline. It is the most proven

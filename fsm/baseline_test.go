@@ -7,7 +7,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
@@ -15,7 +15,7 @@ import (
 func (m *rolling) wantBaseline(revision uint64) {
 	m.t.Helper()
 	first := m.state.Delivery("default", "edge").First()
-	if fsm.Baseline(m.fleet()) != revision || first != revision || !m.hasRevision(revision) {
+	if rolloutstate.Baseline(m.fleet()) != revision || first != revision || !m.hasRevision(revision) {
 		m.t.Fatalf("starting proxies get revision %d, want %d: %v", first, revision, m.fleet().Proof)
 	}
 }
@@ -163,7 +163,7 @@ func TestBaselineHasEveryDeliveredProtection(t *testing.T) {
 			if result := w.do(c); result.Code == string(fsm.CodeApplyFailed) {
 				t.Fatalf("seed %d: %v: %s", seed, c, result.Detail)
 			}
-			baseline, proof := fsm.Baseline(w.fleet()), w.fleet().Proof
+			baseline, proof := rolloutstate.Baseline(w.fleet()), w.fleet().Proof
 			isComplete := w.hasRevision(baseline) && baseline <= proof.Spread
 			if !isComplete || w.lacks(baseline, proof.Spread) {
 				t.Fatalf("seed %d: the baseline is %d after %v\n%v", seed, baseline, c, proof)

@@ -57,5 +57,5 @@
 // (outbox.go).
 //
 // Rollouts, which deliver a revision to the proxies in steps, are explained in rollout.go and
-// internal/rolloutstate, Gateway API documents in document.go, and enrolment in agent.go.
+// fsm/rolloutstate, Gateway API documents in document.go, and enrolment in agent.go.
 package fsm

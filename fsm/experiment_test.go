@@ -11,6 +11,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
 // experiment returns the next verdict on restarts, which gives some proxies a role.
@@ -66,7 +67,7 @@ func TestRestartsAreOnlyRecorded(t *testing.T) {
 	}
 	m.delivers(2, 1, 1)
 	p := m.proxy("p00")
-	if len(p.RecentRestarts) != 8 || fsm.StartedAt(p) != m.now || p.Loop != nil {
+	if len(p.RecentRestarts) != 8 || rolloutstate.StartedAt(p) != m.now || p.Loop != nil {
 		t.Fatalf("%v", p)
 	}
 	want := &fsmpb.Restart{At: m.now, Revision: 2, Uptime: int64(40*time.Second + time.Millisecond)}
@@ -237,7 +238,7 @@ func TestExperimentRestartsTheBakeTime(t *testing.T) {
 	c := m.experiment(fsmpb.Experiment_Subject_RETRIED, "p00")
 	verdictOf(c).Rebake = true
 	m.ok(c)
-	if f := m.fleet(); f.Proof.Baking != 3 || f.Proof.BakingSince != m.now || !fsm.IsSetAside(f, "p00") {
+	if f := m.fleet(); f.Proof.Baking != 3 || f.Proof.BakingSince != m.now || !rolloutstate.IsSetAside(f, "p00") {
 		t.Errorf("%v", f)
 	}
 }
@@ -261,11 +262,11 @@ func TestSubjectsAreLimited(t *testing.T) {
 		t.Errorf("%d subjects; sorted: %v", len(e.Subjects), isSorted)
 	}
 	for _, id := range []string{"foreign", "unknown", ids[fsm.MaxSubjects]} {
-		if s := fsm.SubjectOf(e, id); s != nil {
+		if s := rolloutstate.SubjectOf(e, id); s != nil {
 			t.Errorf("%s has a role: %v", id, s)
 		}
 	}
-	if s := fsm.SubjectOf(e, "p0"); s.GetRole() != fsmpb.Experiment_Subject_EXCUSED || s.Since != m.now {
+	if s := rolloutstate.SubjectOf(e, "p0"); s.GetRole() != fsmpb.Experiment_Subject_EXCUSED || s.Since != m.now {
 		t.Errorf("a full experiment does not update its subjects: %v", s)
 	}
 }
@@ -286,7 +287,7 @@ func TestProxiesThatAreSetAsideAreNoCanaries(t *testing.T) {
 	m.ok(control("edge", fsmpb.ControlRollout_ABORT))
 	m.assign(fsmpb.Experiment_Subject_EXCUSED, first, trial.Replacement)
 	m.change("3")
-	if got := m.proxiesFor(4); len(got) != 1 || fsm.IsSetAside(m.fleet(), got[0]) {
+	if got := m.proxiesFor(4); len(got) != 1 || rolloutstate.IsSetAside(m.fleet(), got[0]) {
 		t.Errorf("the canaries are %v", got)
 	}
 	m.spread()
@@ -432,7 +433,7 @@ func TestRewindCapsTheExperiment(t *testing.T) {
 	m.now -= year
 	m.ok(rewindTime())
 	e := m.fleet().Experiment
-	for _, at := range []int64{e.JudgedUntil, e.Subjects[0].Since, e.Subjects[0].AccusedAt, fsm.StartedAt(m.proxy("p00"))} {
+	for _, at := range []int64{e.JudgedUntil, e.Subjects[0].Since, e.Subjects[0].AccusedAt, rolloutstate.StartedAt(m.proxy("p00"))} {
 		if at != m.now {
 			t.Errorf("a time is %s after the rewind: %v", time.Duration(at-m.now), e)
 		}

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
 // A revision is a whole fleet, so any write takes a paused or baking change along. From LevelSpans on, an

@@ -6,6 +6,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
 func keepPause() *fsmpb.Command {
@@ -64,7 +65,7 @@ func TestKeptPausePassesOn(t *testing.T) {
 				otherChange("3", half), otherChange("4", nil), control("edge", fsmpb.ControlRollout_PAUSE),
 			} {
 				result := m.ok(c)
-				if got := m.proxiesBeyond(1); !fsm.IsPauseKept(m.rollout()) || !slices.Equal(got, reached) || result.Override != nil {
+				if got := m.proxiesBeyond(1); !rolloutstate.IsPauseKept(m.rollout()) || !slices.Equal(got, reached) || result.Override != nil {
 					t.Fatalf("after %v, %v have the change, want %v: %v", c, got, reached, m.rollout())
 				}
 			}
@@ -116,7 +117,7 @@ func TestKeptPauseSurvivesChangesOfTheFleet(t *testing.T) {
 		reached := m.proxiesBeyond(1)
 		c.event(m)
 		m.ok(otherChange("1", nil))
-		if got := m.proxiesBeyond(1); !fsm.IsPauseKept(m.rollout()) || !slices.Equal(got, reached) {
+		if got := m.proxiesBeyond(1); !rolloutstate.IsPauseKept(m.rollout()) || !slices.Equal(got, reached) {
 			t.Errorf("%s: %v have the change, want %v", name, got, reached)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
 func TestPhaseNames(t *testing.T) {
@@ -51,7 +51,7 @@ func TestPhaseNames(t *testing.T) {
 func TestForbiddenTransitionIsReported(t *testing.T) {
 	t.Parallel()
 	stable := &fsmpb.Rollout{To: 2, State: fsmpb.Rollout_HEALTHY, SpreadAt: 1, EndedAt: 2}
-	err := fsm.CheckRolloutTransition(stable, &fsmpb.Rollout{To: 2})
+	err := rolloutstate.CheckTransition(stable, &fsmpb.Rollout{To: 2})
 	if err == nil || !strings.Contains(err.Error(), `from the phase "stable" to "delivering"`) {
 		t.Errorf("got %v", err)
 	}
@@ -78,7 +78,7 @@ func TestPhaseTransitions(t *testing.T) {
 			}
 			for r := range w.state.Rollouts("default", "edge") {
 				old, _ := before.Rollout("default", "edge", r.To)
-				if err := fsm.CheckRolloutTransition(old, r); err != nil {
+				if err := rolloutstate.CheckTransition(old, r); err != nil {
 					t.Fatalf("seed %d: %v\ncommand: %v\nbefore: %v\nafter: %v", seed, err, c, old, r)
 				}
 				delete(unseen, [2]rolloutstate.Phase{rolloutstate.PhaseOf(old), rolloutstate.PhaseOf(r)})

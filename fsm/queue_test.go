@@ -7,6 +7,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	gatewaykinds "github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
@@ -87,7 +88,7 @@ func TestWhichFleetsQueue(t *testing.T) {
 		m.ok(put)
 		m.makeOverdue(c.after)
 		m.ok(m.unrelated())
-		if fsm.IsQueued(m.rollout()) != c.queues || fsm.IsStarved(m.fleet(), m.running()) != c.starves {
+		if rolloutstate.IsQueued(m.rollout()) != c.queues || rolloutstate.IsStarved(m.fleet(), m.running()) != c.starves {
 			t.Errorf("%s: %v", name, m.rollout())
 		}
 	}
@@ -103,7 +104,7 @@ func TestDocumentsAloneDoNotStarveARollout(t *testing.T) {
 		for n := range 2 {
 			m.now += int64(slow)
 			m.label(fmt.Sprint(n))
-			if fsm.IsStarved(m.fleet(), m.running()) {
+			if rolloutstate.IsStarved(m.fleet(), m.running()) {
 				t.Errorf("%s: nothing has restarted %v", strategy, m.running())
 			}
 		}
@@ -121,7 +122,7 @@ func TestDocumentsKeepTheStartOfARollout(t *testing.T) {
 		m.now += int64(2 * canaryPeriod)
 		m.replaceSilentCanary()
 		m.label("1")
-		if got := fsm.IsStarved(m.fleet(), m.running()); got != want {
+		if got := rolloutstate.IsStarved(m.fleet(), m.running()); got != want {
 			t.Errorf("level %d: starved is %t: %v", level, got, m.running())
 		}
 	}
@@ -133,7 +134,7 @@ func TestDocumentsDoNotHideStarvation(t *testing.T) {
 	m.strategy(fsm.Preset("canary"))
 	m.makeOverdue(2 * canaryPeriod)
 	m.label("1")
-	if !fsm.IsStarved(m.fleet(), m.running()) {
+	if !rolloutstate.IsStarved(m.fleet(), m.running()) {
 		t.Errorf("not starved: %v", m.running())
 	}
 }
@@ -144,7 +145,7 @@ func TestRestartedStepIsNotStarvation(t *testing.T) {
 	m.change("2")
 	m.now += int64(time.Minute)
 	m.replaceSilentCanary()
-	if fsm.IsStarved(m.fleet(), m.running()) {
+	if rolloutstate.IsStarved(m.fleet(), m.running()) {
 		t.Errorf("no revision has restarted %v", m.running())
 	}
 }
@@ -316,11 +317,11 @@ func TestOlderClientsKeepIndependentChanges(t *testing.T) {
 	m := newRolling(t, 1)
 	m.configure(independent(nil))
 	m.configure(nil)
-	if !fsm.HasIndependentChanges(m.fleet()) {
+	if !rolloutstate.HasIndependentChanges(m.fleet()) {
 		t.Error("a PUT has reset the setting")
 	}
 	m.configure(&fsmpb.FleetSettings{Changes: fsmpb.FleetSettings_CHANGES_DEPENDENT})
-	if fsm.HasIndependentChanges(m.fleet()) {
+	if rolloutstate.HasIndependentChanges(m.fleet()) {
 		t.Error("the setting cannot be turned off")
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
 // The leader only reports which canaries are overdue. What follows from that is decided here:

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
 // At twenty writes a second, a fleet has up to 2,400 rollouts that are not stable. A write must not cost more

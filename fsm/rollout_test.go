@@ -11,6 +11,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
 func verdict(fleet string, to uint64, step uint32, action fsmpb.RolloutVerdict_Action) *fsmpb.Command {
@@ -581,7 +582,7 @@ func TestRolloutInvariants(t *testing.T) {
 			for p := range m.state.ProxiesOf("default", "edge") {
 				now := d.RevisionFor(p.Id, fsm.Place(p.Tenant, p.Fleet, p.Id), p)
 				isHeld := d.IsHeld(p.Id, fsm.Place(p.Tenant, p.Fleet, p.Id), p)
-				if isHeld && now != fsm.Baseline(m.fleet()) {
+				if isHeld && now != rolloutstate.Baseline(m.fleet()) {
 					rt.Fatalf("%s is held on revision %d: %v", p.Id, now, proof)
 				}
 				if now < had[p.Id] && !isHeld {

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
 // An Envoy with a stuck thread stays connected, and its agent kills it only after the default bake

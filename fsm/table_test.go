@@ -13,7 +13,7 @@ import (
 	"testing"
 	"weak"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // contents reads a table in each way.

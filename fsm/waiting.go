@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
 // A change waits while it names a secret that its fleet cannot get. Envoy would put the listener into

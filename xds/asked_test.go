@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 

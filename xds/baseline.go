@@ -2,7 +2,7 @@ package xds
 
 import (
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/xds/session"
 )
 

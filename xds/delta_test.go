@@ -5,8 +5,8 @@ import (
 
 	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func (c *client) unsubscribe(url string, names ...string) {

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // connectionStart returns the first bytes of an HTTP/2 client. Those of an eager one, such as Envoy,

@@ -14,10 +14,10 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
@@ -141,10 +141,10 @@ func filteredListener(t testing.TB, port int, router bool, discovered ...string)
 // A listener whose filter has lost its configuration responds with 500.
 func TestRejectedListenerKeepsItsExtension(t *testing.T) {
 	bothEnvoys(t, func(t *testing.T, p content.Protocol) {
-		ports, err := local.FreePorts(1)
+		ports, err := launch.FreePorts(1)
 		check(t, err)
 		serves := func() error {
-			resp, err := http.Get("http://" + local.Loopback(ports[0]))
+			resp, err := http.Get("http://" + launch.Loopback(ports[0]))
 			if err != nil {
 				return err
 			}

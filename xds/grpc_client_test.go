@@ -3,8 +3,8 @@ package xds
 import (
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // A gRPC application opens a stream for each channel. Such a stream is no restart, and does not get

@@ -8,9 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
@@ -95,7 +96,7 @@ func TestEnvoyStartsIfItReachesOnlyACutOffNode(t *testing.T) {
 		MetricsInterval: 300 * time.Millisecond,
 	})
 	check(t, err)
-	envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: text, Dir: t.TempDir()})
+	envoy, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bootstrap: text, Dir: t.TempDir()})
 	check(t, err)
 	t.Cleanup(envoy.Kill)
 	(&realEnvoy{envoy, t}).wantClusters("a:1s")

@@ -47,7 +47,7 @@ type nodeInfo struct {
 }
 
 // Client features. The xDS documentation uses two names for the second one. Envoy supports both
-// features, but says so only if its bootstrap lists them, as the ones in deploy/bootstrap do.
+// features, but says so only if its bootstrap lists them, as the ones in internal/envoy/bootstrap do.
 const (
 	featureTTL        = "xds.config.supports-resource-ttl"
 	featureWrapped    = "xds.config.supports-resource-in-sotw"

@@ -4,7 +4,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // A proxy that gives up while it waits for a handshake slot costs the node no key exchange.

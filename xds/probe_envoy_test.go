@@ -35,11 +35,11 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/probe"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // testBackends starts backends, and records the requests that reach them.
@@ -322,7 +322,7 @@ func checkProbeCauses(t *testing.T, bin string, sotw bool) {
 	cases := probeCases(t, f, backends)
 	text, err := bootstrap.Envoy(bootstrap.Options{Proxy: "p1", Fleet: "web", XDS: []string{f.address, second}, SotW: sotw})
 	check(t, err)
-	process, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{
+	process, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{
 		Bin: bin, Bootstrap: text, Dir: t.TempDir(), Concurrency: 2, //nolint:staticcheck // each worker has its own log stream
 	})
 	check(t, err)

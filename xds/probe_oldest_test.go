@@ -9,7 +9,7 @@ import (
 )
 
 func TestProbeCausesOnOldestEnvoy(t *testing.T) {
-	paths, err := exec.CommandContext(t.Context(), "python3", "../deploy/local/fetch_envoy.py", "--all").Output()
+	paths, err := exec.CommandContext(t.Context(), "python3", "../internal/tools/fetch_envoy.py", "--all").Output()
 	check(t, err)
 	checkProbeCauses(t, strings.Fields(string(paths))[0], true)
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func (f *fixture) refusalsOf(proxy string) []*fsmpb.ProxyRefusal {

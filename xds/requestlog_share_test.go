@@ -10,10 +10,10 @@ import (
 	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func networkFilter(t *testing.T, name, kind string) *fsmpb.Resource {

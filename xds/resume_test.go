@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // resumeAll reconnects with what c has accepted, and subscribes in the given order.

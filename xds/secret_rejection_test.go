@@ -28,10 +28,10 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 	"github.com/org/envoy-control-plane/xds/content"
 )
 
@@ -46,11 +46,11 @@ type tlsSites struct {
 }
 
 func newTLSSites(t *testing.T) *tlsSites {
-	ports, err := local.FreePorts(1)
+	ports, err := launch.FreePorts(1)
 	check(t, err)
 	f := newSocketFixture(t)
 	f.begin("e")
-	return &tlsSites{fixture: f, address: netip.MustParseAddrPort(local.Loopback(ports[0])), serials: map[string]int64{}}
+	return &tlsSites{fixture: f, address: netip.MustParseAddrPort(launch.Loopback(ports[0])), serials: map[string]int64{}}
 }
 
 // issue stores a site's next certificate. Envoy rejects one whose key may not sign.

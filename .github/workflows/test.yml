@@ -39,8 +39,8 @@ jobs:
         with:
           path: ~/.cache/envoy-control-plane
           key: >-
-            tools-${{ matrix.group }}-${{ hashFiles('deploy/local/tools.mk', 'deploy/local/*.txt',
-            'deploy/local/*/package-lock.json', 'deploy/released/releases.txt', 'internal/test/internal/releases/*.go') }}
+            tools-${{ matrix.group }}-${{ hashFiles('internal/tools/tools.mk', 'internal/test/local/*.txt',
+            'internal/test/local/*/package-lock.json', 'internal/test/released/releases.txt', 'internal/test/internal/releases/*.go') }}
       - if: ${{ !matrix.root }}
         run: .ci/run ${{ matrix.group }}
       - if: ${{ matrix.root }}

@@ -21,10 +21,10 @@ import (
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/apitest"
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/api/openapi/checker"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/checker"
 )
 
 // asIs takes every message as it is.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/api/resource"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/envoy/resource"
 )
 
 // TestOrdinaryBodies: what people have is far from the bounds, up to the size limit.

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api"
-	"github.com/org/envoy-control-plane/api/resource"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/envoy/resource"
 )
 
 // BenchmarkDocuments measures requests to a fleet with many HTTPRoutes, including Apply.

@@ -16,9 +16,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/org/envoy-control-plane/api"
-	"github.com/org/envoy-control-plane/api/openapi/checker"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/checker"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // readDocument reads the OpenAPI document, once for all tests.

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/api/resource"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/resource"
 )
 
 // Endpoints are shown as they are served, and their parts follow the same order.

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/api/resource"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/resource"
 )
 
 const webEndpointsPath = "/api/v1/tenants/default/endpoints/web"

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api"
-	"github.com/org/envoy-control-plane/api/resource"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/resource"
 )
 
 // BenchmarkWriteWithoutNewBackend measures what a request for a probe adds to a write that needs

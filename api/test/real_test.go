@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api"
-	"github.com/org/envoy-control-plane/api/resource"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/envoy/resource"
 )
 
 // withEnvoy checks resources by Envoy's rules, as a node does.

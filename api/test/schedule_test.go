@@ -19,10 +19,10 @@ import (
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/internal/history"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestEventSchedules has subscribers disconnect, change nodes and read slowly at

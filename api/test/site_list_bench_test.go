@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api"
-	"github.com/org/envoy-control-plane/api/resource"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/envoy/resource"
 	"github.com/org/envoy-control-plane/internal/site"
 )
 

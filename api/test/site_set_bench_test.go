@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api"
-	"github.com/org/envoy-control-plane/api/resource"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/envoy/resource"
 )
 
 // manySites returns a set whose first site has another rate limit for each version.

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/site"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // siteGenerator makes valid sites with random options. Its values are in their normal form.

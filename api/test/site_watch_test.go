@@ -13,8 +13,8 @@ import (
 
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/peerwait"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 	"github.com/org/envoy-control-plane/internal/wait"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // delivery is one event as a subscriber got it: its place, where it has one,

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/released"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/released"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestErrorReference makes docs/reference/errors.md of the codes and their comments.
@@ -42,5 +42,5 @@ func TestErrorReference(t *testing.T) {
 		}
 	}
 	testkit.Generated(t, "../../docs/reference/errors.md", out.String())
-	released.Check(t, "../../deploy/released/interfaces/errors.txt", facts)
+	released.Check(t, "../../internal/test/released/interfaces/errors.txt", facts)
 }

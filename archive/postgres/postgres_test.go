@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/archive/postgres"
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // TestSilentServer: a server that accepts connections and says nothing does not keep the next one from being asked.

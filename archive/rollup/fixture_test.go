@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) {
 	// The Postgres that the tests share ends with the process.
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/org/envoy-control-plane/deploy/local/launch.(*Process).wait"))
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/org/envoy-control-plane/internal/launch.(*Process).wait"))
 }
 
 // noon is when tests begin.

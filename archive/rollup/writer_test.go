@@ -13,8 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 	"github.com/org/envoy-control-plane/migrations"
 )
 

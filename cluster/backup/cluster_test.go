@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/cluster"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // member is a real node with its Keeper.
@@ -30,7 +30,7 @@ type member struct {
 // backups there.
 func startMembers(t *testing.T, count int, dir string, change func(i int, c *cluster.Config)) []*member {
 	t.Helper()
-	ports, err := local.FreePorts(2 * count)
+	ports, err := launch.FreePorts(2 * count)
 	if err != nil {
 		t.Fatal(err)
 	}

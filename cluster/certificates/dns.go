@@ -16,9 +16,9 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 	"github.com/miekg/dns"
 
-	"github.com/org/envoy-control-plane/cluster/outbound"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/outbound"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
 

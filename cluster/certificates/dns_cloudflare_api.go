@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/org/envoy-control-plane/cluster/outbound"
+	"github.com/org/envoy-control-plane/internal/outbound"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
 

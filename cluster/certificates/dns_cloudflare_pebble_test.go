@@ -16,10 +16,10 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/org/envoy-control-plane/cluster/outbound"
-	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/outbound"
 )
 
 // serveDNS serves the mock's records like a resolver, and returns its address.
@@ -121,7 +121,7 @@ func TestCloudflareAndSourceNetworks(t *testing.T) {
 	t.Parallel()
 	guard := outbound.New(nil, func(netip.AddrPort) bool { return false })
 	j := &job{Renewer: New(Options{Keys: &lone{}, Guard: guard}), inputs: inputs{of: &fsmpb.ManagedCertificate{}}}
-	for resolver, refused := range map[string]bool{"": false, local.Loopback(1): true} {
+	for resolver, refused := range map[string]bool{"": false, launch.Loopback(1): true} {
 		_, err := j.zoneOf(&fsmpb.Issuer{Name: "test", Spec: &fsmpb.IssuerSpec{Dns: cloudflareProof(resolver)}})
 		if (err != nil) != refused {
 			t.Errorf("with the resolver %q: %v", resolver, err)

@@ -29,10 +29,11 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 	"github.com/miekg/dns"
 
-	"github.com/org/envoy-control-plane/cluster/outbound"
-	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/outbound"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // The tests here use a real authority and real DNS servers. They call pass themselves, so they know when there is nothing to do.
@@ -463,11 +464,11 @@ func startNamed(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ports, err := local.FreePorts(1)
+	ports, err := launch.FreePorts(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, address := t.TempDir(), local.Loopback(ports[0])
+	dir, address := t.TempDir(), launch.Loopback(ports[0])
 	for name, text := range map[string]string{
 		"named.conf":  strings.NewReplacer("DIR", dir, "PORT", fmt.Sprint(ports[0])).Replace(namedConf),
 		"root":        zoneFile + "_acme-challenge.www.example.com. CNAME www.example.net.\n*.locked.test. CNAME locked.example.net.\n",

@@ -27,10 +27,10 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func specOf(names ...string) *fsmpb.CertificateSpec {

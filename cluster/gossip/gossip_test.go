@@ -15,8 +15,8 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // node is a running Gossip.
@@ -29,7 +29,7 @@ type node struct {
 
 func free(t *testing.T, n int) []int {
 	t.Helper()
-	ports, err := local.FreePorts(n)
+	ports, err := launch.FreePorts(n)
 	if err != nil {
 		t.Fatal(err)
 	}

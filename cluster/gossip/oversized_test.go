@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // Messages that unpack to much more, or announce much more, are dropped: with a key before they are

@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/memberlist"
 
-	"github.com/org/envoy-control-plane/cluster/pending"
+	"github.com/org/envoy-control-plane/internal/pending"
 )
 
 const (

@@ -6,6 +6,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
 // The stable revision has the login, but the one that will succeed it does not.
@@ -24,7 +25,7 @@ func TestBaselineKeepsALoginThatTheBakingRevisionLacks(t *testing.T) {
 		w.arrives(0, 5)
 
 		w.untilStable(2*time.Minute, open.Info.Revision)
-		baseline, _ := w.state.Revision("default", "edge", fsm.Baseline(w.fleet()))
+		baseline, _ := w.state.Revision("default", "edge", rolloutstate.Baseline(w.fleet()))
 		if !addsLogin(open, baseline) {
 			w.t.Errorf("the baseline lacks the login: %v", w.fleet().Proof)
 		}
@@ -51,7 +52,7 @@ func TestBaselineKeepsALoginThatAnEarlierProtectedRevisionLacks(t *testing.T) {
 		w.change()
 		w.arrives(0, 5)
 
-		baseline, _ := w.state.Revision("default", "edge", fsm.Baseline(w.fleet()))
+		baseline, _ := w.state.Revision("default", "edge", rolloutstate.Baseline(w.fleet()))
 		if w.fleet().Proof.Stable != stable || !addsLogin(open, baseline) {
 			w.t.Errorf("the baseline lacks the login: %v", w.fleet().Proof)
 		}
@@ -70,7 +71,7 @@ func TestBaselineRegainsALoginWhenItsRemovalIsAborted(t *testing.T) {
 		w.control(fsmpb.ControlRollout_ABORT)
 
 		served, _ := w.state.Revision("default", "edge", w.fleet().Proof.Spread)
-		baseline, _ := w.state.Revision("default", "edge", fsm.Baseline(w.fleet()))
+		baseline, _ := w.state.Revision("default", "edge", rolloutstate.Baseline(w.fleet()))
 		if !addsLogin(open, served) || !addsLogin(open, baseline) {
 			w.t.Errorf("the served revision has the login: %t, but the proof is %v", addsLogin(open, served), w.fleet().Proof)
 		}

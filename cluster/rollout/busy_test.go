@@ -11,6 +11,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/revision/outcomes"
 	"github.com/org/envoy-control-plane/internal/test/short"
 )
@@ -79,7 +80,7 @@ func TestEveryChangeArrivesWithinFivePeriods(t *testing.T) {
 					if pending && time.Since(oldest) > 5*c.period {
 						w.t.Fatalf("%+v, %d resources: a change has waited for %v", c, resources, time.Since(oldest))
 					}
-					if fsm.IsStarved(w.fleet(), w.rollout()) {
+					if rolloutstate.IsStarved(w.fleet(), w.rollout()) {
 						w.t.Fatalf("%+v, %d resources: the fleet counts as starved", c, resources)
 					}
 				}
@@ -115,7 +116,7 @@ func (w *world) checkQueue(before *fsm.State) {
 	}
 	running := w.rollout()
 	progresses := running.State == fsmpb.Rollout_PROGRESSING && running.SpreadAt+running.EndedAt == 0
-	if newest, _ := w.state.Rollout("default", "edge", 0); fsm.IsQueued(newest) && !progresses {
+	if newest, _ := w.state.Rollout("default", "edge", 0); rolloutstate.IsQueued(newest) && !progresses {
 		w.t.Errorf("a revision is queued behind %v", running)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
 // cutZone disconnects the proxies of the zone z1 for ten minutes. Their processes keep running.
@@ -93,7 +94,7 @@ func TestBaselineOutlastsAFailedUndo(t *testing.T) {
 		w.change()
 		w.arrives(0, 5)
 		stable, _ := w.state.Revision("default", "edge", 1)
-		baseline, _ := w.state.Revision("default", "edge", fsm.Baseline(w.fleet()))
+		baseline, _ := w.state.Revision("default", "edge", rolloutstate.Baseline(w.fleet()))
 		if !addsLogin(stable, baseline) {
 			w.t.Errorf("the baseline lacks the login: %v", w.fleet().Proof)
 		}
@@ -109,7 +110,7 @@ func (w *world) awaitsMatch(r *fsmpb.Rollout) bool {
 	}
 	var builds []string
 	for _, e := range w.connected() {
-		isExcluded := fsm.IsSetAside(w.fleet(), e.id) || slices.Contains(step.Silent, e.id)
+		isExcluded := rolloutstate.IsSetAside(w.fleet(), e.id) || slices.Contains(step.Silent, e.id)
 		if w.assigned(w.state, e) == r.To && !isExcluded {
 			builds = append(builds, e.build)
 		}

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
-	"github.com/org/envoy-control-plane/cluster/pending"
+	"github.com/org/envoy-control-plane/internal/pending"
 )
 
 // A Gatekeeper decides which nodes may connect.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // Deleting the directory is how people reset a machine. A forgotten Envoy would share its ports with

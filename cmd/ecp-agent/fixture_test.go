@@ -23,11 +23,11 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/agent"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/pki"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func must[T any](v T, err error) T {
@@ -180,7 +180,7 @@ func (b *syncBuffer) String() string {
 func newMachine(t *testing.T) *machine {
 	// The path is too long for a socket address, and needs quoting.
 	m := &machine{t: t, dir: filepath.Join(t.TempDir(), strings.Repeat("long name ", 12)+"end")}
-	m.envoy = m.file("envoy", fmt.Sprintf("#!/bin/sh\nexec '%s' --concurrency 1 \"$@\"\n", must(local.FindEnvoy())))
+	m.envoy = m.file("envoy", fmt.Sprintf("#!/bin/sh\nexec '%s' --concurrency 1 \"$@\"\n", must(launch.FindEnvoy())))
 	t.Cleanup(func() {
 		run(context.WithoutCancel(t.Context()), []string{"stop", "--dir", m.dir, "--drain-time", "0"}, nil, &m.output, &m.output)
 		if t.Failed() {

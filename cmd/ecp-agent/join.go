@@ -17,12 +17,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/agent"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/config"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/host"
 	"github.com/org/envoy-control-plane/cmd/internal/loopback"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 	"github.com/org/envoy-control-plane/internal/envoy/systemca"
 	"github.com/org/envoy-control-plane/internal/wait"
 )

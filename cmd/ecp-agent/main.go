@@ -20,9 +20,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/cmd/build"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/config"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/host"
+	"github.com/org/envoy-control-plane/internal/build"
 )
 
 func main() {

@@ -22,8 +22,8 @@ import (
 
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/agent"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/envoy"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // newCachedMachine returns a machine that has joined, and has a listener in its cache. Its clock is

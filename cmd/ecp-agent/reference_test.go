@@ -10,12 +10,12 @@ import (
 
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/agent"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/config"
-	"github.com/org/envoy-control-plane/deploy/packages"
-	"github.com/org/envoy-control-plane/deploy/released"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/released"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
+	"github.com/org/envoy-control-plane/internal/tools/manuals"
 )
 
-func TestManuals(t *testing.T) { packages.Manuals(t, t.TempDir(), (&app{}).rootCommand()) }
+func TestManuals(t *testing.T) { manuals.Write(t, t.TempDir(), (&app{}).rootCommand()) }
 
 // TestReference generates docs/reference/ecp-agent.md from the help texts.
 func TestReference(t *testing.T) {
@@ -56,7 +56,7 @@ func TestReleasedInterfaces(t *testing.T) {
 	for _, path := range agent.Files(config.Default().Layout("", nil)) {
 		facts = append(facts, path+": is a file")
 	}
-	released.Check(t, "../../deploy/released/interfaces/ecp-agent.txt", facts)
+	released.Check(t, "../../internal/test/released/interfaces/ecp-agent.txt", facts)
 }
 
 // fieldFacts returns the path and kind of every JSON field of a type.

@@ -16,9 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/org/envoy-control-plane/cmd/build"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/agent"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/config"
+	"github.com/org/envoy-control-plane/internal/build"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
+	"github.com/org/envoy-control-plane/cmd/ecpbench/internal/threenodes"
 )
 
 const (

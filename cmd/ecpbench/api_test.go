@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/test/local"
 	tier "github.com/org/envoy-control-plane/internal/test/short"
 )
 

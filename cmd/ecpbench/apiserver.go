@@ -14,8 +14,9 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/namespace"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
 )
 
 // These exist only in the network namespace of routes --kubernetes. It needs one because the API
@@ -73,7 +74,7 @@ func findKubernetesTools(ctx context.Context, withTraefik bool) (*kubernetesTool
 
 // isolate runs the command line again in new namespaces, unless this process is in them already. In
 // that case it starts the backend, and returns it.
-func isolate() (*local.Upstream, error) {
+func isolate() (*launch.Upstream, error) {
 	if os.Getenv(isolatedVariable) == "" || os.Getpid() != 1 {
 		code, err := namespace.Run(isolatedVariable+"=1", "no_proxy=*", "NO_PROXY=*")
 		if err != nil {
@@ -91,7 +92,7 @@ func isolate() (*local.Upstream, error) {
 	if err != nil {
 		return nil, fmt.Errorf("add the backend's address: %w", err)
 	}
-	return local.StartUpstream(net.JoinHostPort(backendAddress, strconv.Itoa(backendPort)), http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	return launch.StartUpstream(net.JoinHostPort(backendAddress, strconv.Itoa(backendPort)), http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 }
 
 // apiServer is a real Kubernetes API server with the Gateway API. Its client has no rate limit.

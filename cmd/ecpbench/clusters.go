@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
+	"github.com/org/envoy-control-plane/cmd/ecpbench/internal/threenodes"
 )
 
 // clusterOptions are the flags of write and failover.

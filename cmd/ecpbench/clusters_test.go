@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/cmd/ecpbench/internal/threenodes"
+	"github.com/org/envoy-control-plane/internal/test/local"
 	tier "github.com/org/envoy-control-plane/internal/test/short"
 )
 

@@ -6,8 +6,9 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/cmd/ecpbench/internal/threenodes"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 const (
@@ -26,10 +27,10 @@ type gateway struct {
 	started func(context.Context) error
 
 	// controller is the process that watches the API server.
-	controller *local.Process
+	controller *launch.Process
 	// Traefik has neither of these.
 	nodes *threenodes.Cluster
-	envoy *local.Envoy
+	envoy *launch.Envoy
 }
 
 // newTraefik returns a Traefik whose throttles are off.
@@ -37,14 +38,14 @@ func newTraefik(path string, api *apiServer) *gateway {
 	provider, https := "--providers.kubernetesgateway", []string(nil)
 	if api.ingresses { // our Gateway also serves every Ingress over HTTPS
 		provider = "--providers.kubernetesingress"
-		https = []string{"--entrypoints.https.address=" + local.Loopback(httpsPort), "--entrypoints.https.http.tls"}
+		https = []string{"--entrypoints.https.address=" + launch.Loopback(httpsPort), "--entrypoints.https.http.tls"}
 	}
 	return &gateway{
 		name: traefikName, controllerName: "traefik.io/gateway-controller", components: []string{allComponents},
 		program: local.ProgramOptions{
 			Path: path, Dir: api.dir, Env: []string{"KUBECONFIG=" + api.kubeconfig, "KUBERNETES_SERVICE_HOST="},
 			Args: append([]string{
-				"--entrypoints.http.address=" + local.Loopback(gatewayPort),
+				"--entrypoints.http.address=" + launch.Loopback(gatewayPort),
 				provider, provider + ".throttleduration=0",
 				"--providers.providersthrottleduration=0",
 				"--global.checknewversion=false", "--global.sendanonymoususage=false",
@@ -90,7 +91,7 @@ func (o *routesOptions) newECPGateway(ctx context.Context, nodes *threenodes.Clu
 }
 
 // awaitFleet waits until the controller has created the Gateway's fleet.
-func awaitFleet(ctx context.Context, controller *local.Process, server string) error {
+func awaitFleet(ctx context.Context, controller *launch.Process, server string) error {
 	api, err := client.New(client.Options{Servers: []string{server}})
 	if err != nil {
 		return err

@@ -19,9 +19,9 @@ import (
 
 	"github.com/coder/websocket"
 
-	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
-	"github.com/org/envoy-control-plane/deploy/local/launch"
+	"github.com/org/envoy-control-plane/cmd/ecpbench/internal/threenodes"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/pki"
 )
 

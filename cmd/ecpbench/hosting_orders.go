@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // silentAddress is the loopback address of a server that never responds to a challenge.

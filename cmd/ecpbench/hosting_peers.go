@@ -9,7 +9,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // peerConfig describes the configuration of another proxy. All of them redirect HTTP to HTTPS.
@@ -79,7 +80,7 @@ type reloadedSites struct {
 	*hosting
 
 	name, program string
-	process       *local.Process
+	process       *launch.Process
 }
 
 func (p *reloadedSites) start(ctx context.Context) (err error) {

@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
-	"github.com/org/envoy-control-plane/deploy/local/launch"
+	"github.com/org/envoy-control-plane/cmd/ecpbench/internal/threenodes"
+	"github.com/org/envoy-control-plane/internal/launch"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/namespace"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
 	tier "github.com/org/envoy-control-plane/internal/test/short"
 )
 

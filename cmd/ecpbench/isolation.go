@@ -16,7 +16,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
+	"github.com/org/envoy-control-plane/cmd/ecpbench/internal/threenodes"
 )
 
 // The neighbours beside which the quiet tenant's writes are measured.

@@ -12,7 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 )
 
-// The settings of an Envoy with the bootstrap from package deploy/bootstrap.
+// The settings of an Envoy with the bootstrap from package internal/envoy/bootstrap.
 const (
 	baseBackoff      = 200 * time.Millisecond
 	maxBackoff       = 5 * time.Second

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
+	"github.com/org/envoy-control-plane/cmd/ecpbench/internal/threenodes"
 )
 
 const (

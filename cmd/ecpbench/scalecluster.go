@@ -17,9 +17,10 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/pki"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // concurrentFleets is how many fleets are written or polled at the same time.
@@ -30,7 +31,7 @@ type scaleCluster struct {
 	kind     string // threenodes.ECP, release or withLoops
 	members  int
 	load     options
-	postgres *local.Postgres
+	postgres *launch.Postgres
 	nodes    *local.Cluster
 	clients  []*child
 	api      *client.Client
@@ -56,7 +57,7 @@ func (c *scaleCluster) start(ctx context.Context, r *clusterRun, processes int) 
 	if c.load.authorities, err = makeAuthorities(); err != nil {
 		return err
 	}
-	if c.postgres, err = local.StartPostgres(ctx, local.PostgresOptions{}); err != nil {
+	if c.postgres, err = launch.StartPostgres(ctx, launch.PostgresOptions{}); err != nil {
 		return err
 	}
 	if c.nodes, err = local.NewCluster(local.ClusterOptions{
@@ -110,7 +111,7 @@ func (c *scaleCluster) startClients(ctx context.Context, a *app, o *options, pro
 }
 
 // configureNode issues a node's certificate and requires mTLS from nodes and proxies.
-func configureNode(n *local.NodeOptions, authorities string, args []string) error {
+func configureNode(n *launch.NodeOptions, authorities string, args []string) error {
 	ca, err := pki.Open(authorities, pki.Nodes)
 	if err != nil {
 		return err
@@ -251,7 +252,7 @@ func (c *scaleCluster) leader(ctx context.Context) (node int, term uint64, err e
 			return "", err
 		}
 		term = status.Term
-		if node = slices.IndexFunc(c.nodes.Nodes, func(n *local.Node) bool { return n.ID == status.Leader }); node < 0 {
+		if node = slices.IndexFunc(c.nodes.Nodes, func(n *launch.Node) bool { return n.ID == status.Leader }); node < 0 {
 			return "there is no leader", nil
 		}
 		return "", nil
@@ -287,7 +288,7 @@ func (c *scaleCluster) usedMemory() (all memory, err error) {
 	return all, err
 }
 
-func (c *scaleCluster) running() (nodes []*local.Node) {
+func (c *scaleCluster) running() (nodes []*launch.Node) {
 	for _, n := range c.nodes.Nodes {
 		select {
 		case <-n.Done():

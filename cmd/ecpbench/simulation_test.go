@@ -14,19 +14,20 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/pki"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // startNodes starts real nodes that record a disconnect almost immediately. each may be nil.
-func startNodes(t *testing.T, nodes int, each func(*local.NodeOptions)) *local.Cluster {
+func startNodes(t *testing.T, nodes int, each func(*launch.NodeOptions)) *local.Cluster {
 	t.Helper()
 	bin, err := local.Binaries(t.Context())
 	check(t, err)
 	return local.TestCluster(t, local.ClusterOptions{
 		Bin: filepath.Join(bin, "envoy-control-plane"), Nodes: nodes, Dir: t.TempDir(),
-		Each: func(_ int, o *local.NodeOptions) {
+		Each: func(_ int, o *launch.NodeOptions) {
 			if each != nil {
 				each(o)
 			}
@@ -270,7 +271,7 @@ func TestProxiesKeepAFleetWithAnotherProxy(t *testing.T) {
 func TestProxiesSayWhatIsLeft(t *testing.T) {
 	t.Parallel()
 	// The records stay connected, so the clean-up cannot finish.
-	c := startNodes(t, 1, func(o *local.NodeOptions) { o.Args = []string{"--proxy-grace=10m"} })
+	c := startNodes(t, 1, func(o *launch.NodeOptions) { o.Args = []string{"--proxy-grace=10m"} })
 	p := startProxies(t, c.URLs()[0], "--proxies", "2")
 	awaitCounts(t, apiOf(t, c, ""), p.fleet(), wire.ProxyCounts{Connected: 2, Synced: 2})
 	// A signal that immediately follows the first one counts as a duplicate.
@@ -286,7 +287,7 @@ func TestProxiesWithTokenAndTLS(t *testing.T) {
 	authorities := t.TempDir()
 	check(t, pki.Init(authorities, pki.DefaultTrustDomain))
 	secret := "JWT_SECRET=" + strings.Repeat("0123456789abcdef", 4)
-	c := startNodes(t, 1, func(o *local.NodeOptions) {
+	c := startNodes(t, 1, func(o *launch.NodeOptions) {
 		check(t, configureNode(o, authorities, nil))
 		o.Env = append(o.Env, secret)
 	})
@@ -317,9 +318,9 @@ func TestProxiesWithTokenAndTLS(t *testing.T) {
 
 func TestProxiesExplainAFailedStart(t *testing.T) {
 	t.Parallel()
-	ports, err := local.FreePorts(1)
+	ports, err := launch.FreePorts(1)
 	check(t, err)
-	refusing := "http://" + local.Loopback(ports[0])
+	refusing := "http://" + launch.Loopback(ports[0])
 	startProxies(t, refusing, "--proxies", "1").wantExit(exitFailed, "no cluster responds at "+refusing, "make run")
 	startProxies(t, refusing, "--proxies", "2", "--rejecting", "2", "--silent", "1").wantExit(exitUsage, "--rejecting")
 	startProxies(t, refusing, "--clean-up", "").wantExit(exitUsage, "--clean-up needs")

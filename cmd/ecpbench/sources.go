@@ -17,7 +17,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/cmd/ecpbench/threenodes"
+	"github.com/org/envoy-control-plane/cmd/ecpbench/internal/threenodes"
 )
 
 // The proxies have two services: the endpoints of one are written by hand, those of the other come from the source.

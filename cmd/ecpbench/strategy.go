@@ -16,8 +16,9 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // atOnce is the strategy that others are compared with.
@@ -66,7 +67,7 @@ func newStrategyRun(ctx context.Context, o *options) (r *strategyRun, err error)
 	if r.cluster, err = local.NewCluster(local.ClusterOptions{
 		Bin: o.bin, Nodes: 1, Dir: r.dir,
 		// The caller's environment must not influence the result.
-		Each: func(_ int, n *local.NodeOptions) {
+		Each: func(_ int, n *launch.NodeOptions) {
 			n.Env = []string{"LOG_LEVEL=warn", "JWT_SECRET=", "JWT_SECRET_FILE="}
 		},
 	}); err != nil {

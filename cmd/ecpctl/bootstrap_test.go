@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
-	"github.com/org/envoy-control-plane/cmd/pki"
+	"github.com/org/envoy-control-plane/internal/pki"
 )
 
 const (

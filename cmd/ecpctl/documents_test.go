@@ -3,9 +3,9 @@ package main
 import (
 	"testing"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // JSON output keeps the path that released versions print, and has the line in a separate field.

@@ -48,7 +48,7 @@ func TestRefusalsSpeakOfCommands(t *testing.T) {
 func TestRestoreNamesItsFlags(t *testing.T) {
 	t.Parallel()
 	s, _ := startAPI(t, "")
-	packed, err := os.Open("../../deploy/released/data/4-bc64406/state.snapshot.gz")
+	packed, err := os.Open("../../internal/test/released/data/4-bc64406/state.snapshot.gz")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
-	"github.com/org/envoy-control-plane/cmd/pki"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
+	"github.com/org/envoy-control-plane/internal/pki"
 )
 
 const (

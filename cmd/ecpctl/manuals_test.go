@@ -3,11 +3,11 @@ package main
 import (
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/packages"
+	"github.com/org/envoy-control-plane/internal/tools/manuals"
 )
 
 func TestManuals(t *testing.T) {
 	t.Setenv("ECP_SERVER", "")
 	t.Setenv("ECP_TENANT", "")
-	packages.Manuals(t, t.TempDir(), newRoot())
+	manuals.Write(t, t.TempDir(), newRoot())
 }

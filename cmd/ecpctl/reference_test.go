@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestReference generates docs/reference/ecpctl.md from the help texts.

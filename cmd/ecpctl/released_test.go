@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
-	"github.com/org/envoy-control-plane/deploy/released"
+	"github.com/org/envoy-control-plane/internal/test/released"
 )
 
 // TestReleasedCommands: scripts that use ecpctl go on to work.
@@ -24,7 +24,7 @@ func TestReleasedCommands(t *testing.T) {
 	} {
 		facts = append(facts, fmt.Sprintf("ecpctl: exit code %d, %s", code, outcome))
 	}
-	released.Check(t, "../../deploy/released/interfaces/ecpctl.txt", append(facts, csvColumnFacts()...))
+	released.Check(t, "../../internal/test/released/interfaces/ecpctl.txt", append(facts, csvColumnFacts()...))
 }
 
 // csvColumnFacts records the position of each CSV column, so that new ones can only be appended.
@@ -46,7 +46,7 @@ func csvColumnFacts() (facts []string) {
 // TestReleasedBootstraps keeps what bootstrap prints: proxies use it for years. internal/test/e2e starts a proxy with each.
 func TestReleasedBootstraps(t *testing.T) {
 	t.Parallel()
-	const folder = "../../deploy/released/bootstraps/"
+	const folder = "../../internal/test/released/bootstraps/"
 	for name, flags := range map[string][]string{
 		"delta": nil, "sotw": {"--sotw"}, "services": {"--services"}, "metrics": {"--metrics-interval", "10s", "--label", "stage=canary", "--zone", "eu-1a"},
 		"grpc": {"--grpc"}, "live-metrics": {"--live-metrics"},

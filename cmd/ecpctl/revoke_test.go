@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
-	"github.com/org/envoy-control-plane/cmd/pki"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/pki"
 )
 
 // TestRevokeByProxy revokes the certificate of a proxy that is connected, or was.

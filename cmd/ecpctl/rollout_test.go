@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // connected has proxies p1, p2 and so on in the fleet edge.

@@ -5,7 +5,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/org/envoy-control-plane/cmd/build"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/admin"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/auth"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
@@ -16,6 +15,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/secret"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/service"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/site"
+	"github.com/org/envoy-control-plane/internal/build"
 )
 
 const rootHelp = `ecpctl configures fleets of Envoy proxies through an envoy-control-plane cluster and shows which

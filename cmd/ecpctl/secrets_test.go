@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // TestFleetsOfSecrets: they stay as they are until --fleets names others, also when apply writes the secret.

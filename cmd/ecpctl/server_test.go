@@ -21,17 +21,17 @@ import (
 
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/apitest"
-	"github.com/org/envoy-control-plane/api/envoyfile"
-	"github.com/org/envoy-control-plane/api/openapi/checker"
-	"github.com/org/envoy-control-plane/api/resource"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
-	"github.com/org/envoy-control-plane/cmd/pki"
 	"github.com/org/envoy-control-plane/deploy/examples"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
+	"github.com/org/envoy-control-plane/internal/envoy/resource"
 	"github.com/org/envoy-control-plane/internal/keys/keyring"
+	"github.com/org/envoy-control-plane/internal/pki"
+	"github.com/org/envoy-control-plane/internal/test/checker"
 )
 
 // singleNode is a cluster of one node, whose answers about proxies come from proxies.

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // TestStrict: with a warning of any kind nothing is stored, of any document.

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestCertificateThatLocksClientsOut: a node says at its start that no client can accept its HTTPS certificate, and

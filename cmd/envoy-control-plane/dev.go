@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/dev"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/dev"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/devctl"
 )
 

@@ -27,9 +27,9 @@ import (
 	gatewayvalidation "sigs.k8s.io/gateway-api/apis/v1/util/validation"
 
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/cmd/build"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/metrics"
+	"github.com/org/envoy-control-plane/internal/build"
 	"github.com/org/envoy-control-plane/internal/kubernetes/controller"
 	"github.com/org/envoy-control-plane/internal/kubernetes/controller/envoyproxy"
 	"github.com/org/envoy-control-plane/internal/pki"

@@ -19,7 +19,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // limitSections says what docs/reference/limits.md shows: constants, patterns, fields of a Config that have a default, and

@@ -13,11 +13,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/org/envoy-control-plane/cmd/build"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/migration"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/node"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/setup"
+	"github.com/org/envoy-control-plane/internal/build"
 )
 
 func main() {

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/packages"
+	"github.com/org/envoy-control-plane/internal/tools/manuals"
 )
 
-func TestManuals(t *testing.T) { packages.Manuals(t, t.TempDir(), rootCommand()) }
+func TestManuals(t *testing.T) { manuals.Write(t, t.TempDir(), rootCommand()) }

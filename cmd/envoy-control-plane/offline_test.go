@@ -15,8 +15,9 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/cluster"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // program is the real binary.
@@ -64,19 +65,19 @@ func says(t *testing.T, text string, parts ...string) {
 }
 
 // nodes returns the options of nodes that join each other.
-func (p program) nodes(count int) []local.NodeOptions {
+func (p program) nodes(count int) []launch.NodeOptions {
 	p.t.Helper()
-	ports, err := local.FreePorts(5 * count)
+	ports, err := launch.FreePorts(5 * count)
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	var out []local.NodeOptions
+	var out []launch.NodeOptions
 	var join []string
 	for i := range count {
 		at := ports[5*i:]
-		o := local.NodeOptions{
+		o := launch.NodeOptions{
 			Bin: p.path, ID: fmt.Sprintf("n%d", i+1), Dir: p.t.TempDir(), Expect: count,
-			Ports: local.Ports{HTTP: at[0], Metrics: at[1], XDS: at[2], Raft: at[3], Gossip: at[4]},
+			Ports: launch.Ports{HTTP: at[0], Metrics: at[1], XDS: at[2], Raft: at[3], Gossip: at[4]},
 		}
 		join = append(join, fmt.Sprintf("127.0.0.1:%d", o.Ports.Gossip))
 		out = append(out, o)
@@ -89,9 +90,9 @@ func (p program) nodes(count int) []local.NodeOptions {
 	return out
 }
 
-func (p program) start(o local.NodeOptions) *local.Node {
+func (p program) start(o launch.NodeOptions) *launch.Node {
 	p.t.Helper()
-	n, err := local.StartNode(o)
+	n, err := launch.StartNode(o)
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -99,7 +100,7 @@ func (p program) start(o local.NodeOptions) *local.Node {
 	return n
 }
 
-func (p program) ready(nodes ...*local.Node) {
+func (p program) ready(nodes ...*launch.Node) {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
 	defer cancel()
@@ -110,7 +111,7 @@ func (p program) ready(nodes ...*local.Node) {
 	}
 }
 
-func putTenant(t *testing.T, n *local.Node, name string) {
+func putTenant(t *testing.T, n *launch.Node, name string) {
 	t.Helper()
 	request(t, http.MethodPut, n.URL()+"/api/v1/tenants/"+name)
 }
@@ -136,7 +137,7 @@ func request(t *testing.T, method, url string) {
 func TestDoctorAndRecover(t *testing.T) {
 	p := newProgram(t)
 	options := p.nodes(3)
-	var nodes []*local.Node
+	var nodes []*launch.Node
 	for _, o := range options {
 		nodes = append(nodes, p.start(o))
 	}
@@ -216,7 +217,7 @@ func TestDoctorAndRecover(t *testing.T) {
 }
 
 // readyText returns a node's answer on /ready.
-func readyText(t *testing.T, n *local.Node) string {
+func readyText(t *testing.T, n *launch.Node) string {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, n.URL()+"/ready", http.NoBody)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
-	"github.com/org/envoy-control-plane/deploy/released"
+	"github.com/org/envoy-control-plane/internal/test/released"
 )
 
 // TestReleasedCommands: what starts and stops nodes goes on to work, with the settings that it gives them.
@@ -21,5 +21,5 @@ func TestReleasedCommands(t *testing.T) {
 	for _, s := range config.Settings {
 		facts = append(facts, fmt.Sprintf("envoy-control-plane serve --%s: in the environment %s", s.Flag, s.Env))
 	}
-	released.Check(t, "../../deploy/released/interfaces/envoy-control-plane.txt", facts)
+	released.Check(t, "../../internal/test/released/interfaces/envoy-control-plane.txt", facts)
 }

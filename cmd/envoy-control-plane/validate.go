@@ -12,13 +12,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/api/resource"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
 	"github.com/org/envoy-control-plane/cmd/internal/offline"
 	"github.com/org/envoy-control-plane/cmd/internal/printable"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/resource"
 	"github.com/org/envoy-control-plane/internal/gateway/oidcdiscovery"
 )
 

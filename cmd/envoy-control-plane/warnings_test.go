@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
 )
 
 // TestProviderOfOtherApplications: no cluster begins with a provider whose tokens for other applications would count.
@@ -22,11 +22,11 @@ func TestProviderOfOtherApplications(t *testing.T) {
 	}
 	o := p.nodes(1)[0]
 	o.Join, o.Expect = nil, 0
-	start := func(env string) *local.Node {
+	start := func(env string) *launch.Node {
 		o.Env = []string{"JWKS_FILE=" + keys, env}
 		return p.start(o)
 	}
-	logOf := func(n *local.Node) string {
+	logOf := func(n *launch.Node) string {
 		text, err := os.ReadFile(n.LogFile())
 		if err != nil {
 			t.Fatal(err)

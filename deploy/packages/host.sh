@@ -21,7 +21,7 @@ IFS=.- read -r major minor patch prerelease <<<"${tag#v}"
 [[ -n "$prerelease" ]] || patch=$((patch + 1))
 
 deploy/packages/prepare.sh
-go run ./deploy/packages/nfpmconfig "$major.$minor.$patch-dev.$committed" bin/packages
+go run ./internal/tools/nfpmconfig "$major.$minor.$patch-dev.$committed" bin/packages
 
 rm -rf dist/host
 mkdir -p dist/host

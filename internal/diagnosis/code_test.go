@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/released"
 	"github.com/org/envoy-control-plane/internal/diagnosis"
+	"github.com/org/envoy-control-plane/internal/test/released"
 )
 
 func TestReleasedCodes(t *testing.T) {
@@ -23,5 +23,5 @@ func TestReleasedCodes(t *testing.T) {
 		}
 		facts = append(facts, code+": code")
 	}
-	released.Check(t, "../../deploy/released/interfaces/problems.txt", facts)
+	released.Check(t, "../../internal/test/released/interfaces/problems.txt", facts)
 }

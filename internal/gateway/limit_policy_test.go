@@ -11,9 +11,9 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/gateway/document"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // costlyValues has values for each field of the policies that generate as much as possible. Fields

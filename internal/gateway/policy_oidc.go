@@ -22,8 +22,8 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/credentials"
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
-	"github.com/org/envoy-control-plane/internal/gateway/credentials"
 	"github.com/org/envoy-control-plane/internal/gateway/document"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"

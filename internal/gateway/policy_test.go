@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway/document"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // protectedSites returns HTTPS sites that each have a ListenerSet, a route and a policy with a selector.

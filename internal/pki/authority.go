@@ -144,7 +144,7 @@ func newAuthority(at string, certs []*x509.Certificate, rawKey []byte) (*Authori
 }
 
 // CA is an Authority that also gives access to its certificate and key. It is a separate type because
-// the methods of Authority are public API, through package cmd/pki.
+// the methods of Authority are public API, through package internal/pki.
 type CA struct{ *Authority }
 
 // Certificate returns the CA's own certificate, which the caller must not modify.

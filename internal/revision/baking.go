@@ -3,7 +3,7 @@ package revision
 import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
 // IsBakingAccessRules reports whether the last revision that reached all of a fleet's proxies has

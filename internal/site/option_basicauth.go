@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/gateway/credentials"
+	"github.com/org/envoy-control-plane/internal/envoy/credentials"
 )
 
 // basicAuthOption requires a password. The users are in a secret, so only the nodes can read them.

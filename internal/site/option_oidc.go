@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/gateway/credentials"
+	"github.com/org/envoy-control-plane/internal/envoy/credentials"
 )
 
 // oidcOption makes visitors sign in at an OpenID Connect provider.

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/gateway/credentials"
+	"github.com/org/envoy-control-plane/internal/envoy/credentials"
 )
 
 // difference is a site's entry in a set, beside its stored settings. Only the fields that differ are

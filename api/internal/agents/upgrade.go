@@ -18,8 +18,8 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/agent/upgrade"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // maxUpgradeBake is the longest bake time of an Envoy upgrade. A longer one gets invalid_argument.

@@ -7,8 +7,8 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // affected describes the impact of a change on a fleet's proxies. st is the state after the change.

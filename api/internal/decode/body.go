@@ -15,9 +15,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/internal/problem"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // Body is the body of one request, together with the budget that it has reserved. It is not safe

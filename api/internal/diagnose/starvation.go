@@ -8,9 +8,9 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/diagnosis"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // slowAfter is how long a proxy may take to accept a revision before it counts as slow. In a busy fleet,

@@ -6,10 +6,10 @@ import (
 	"strconv"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/diagnosis"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
 	"github.com/org/envoy-control-plane/internal/revision/outcomes"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // A hold never takes a delivered protection away, so it cannot test the changes up to that protection. If

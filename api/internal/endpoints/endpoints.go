@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/org/envoy-control-plane/api/assignment"
 	"github.com/org/envoy-control-plane/api/internal/fleetstate"
 	"github.com/org/envoy-control-plane/api/internal/pipeline"
 	"github.com/org/envoy-control-plane/api/internal/problem"
@@ -15,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/assignment"
 )
 
 func (s *Service) endpointsJSON(c *rest.Call, e *fsmpb.Endpoints) (wire.Endpoints, error) {

@@ -13,8 +13,8 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/revision/baking"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // waitsFor says what the last rollout of a fleet waits for, or why it has failed. It is "" while proxies take it.

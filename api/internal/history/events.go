@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/org/envoy-control-plane/api/feed"
+	"github.com/org/envoy-control-plane/api/internal/feed"
 	"github.com/org/envoy-control-plane/api/internal/problem"
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/stream"

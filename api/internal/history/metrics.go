@@ -3,7 +3,7 @@ package history
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/org/envoy-control-plane/api/feed"
+	"github.com/org/envoy-control-plane/api/internal/feed"
 )
 
 // metrics describes the event streams.

@@ -15,7 +15,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/feed"
+	"github.com/org/envoy-control-plane/api/internal/feed"
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/stream"
 	"github.com/org/envoy-control-plane/api/wire"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
 // isLost reports whether a proxy is disconnected, and counts against a revision that is not yet stable.

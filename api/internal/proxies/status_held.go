@@ -5,8 +5,8 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/revision/outcomes"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/syncsummary"
 )
 

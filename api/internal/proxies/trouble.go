@@ -11,10 +11,10 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
 	"github.com/org/envoy-control-plane/internal/envoy/proxyless"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // proxyRefusal is how a node refuses a proxy.

@@ -9,8 +9,8 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // This file finds the other changes that a write takes along, because a revision is a whole fleet.

@@ -11,9 +11,9 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/sitecheck"
 )

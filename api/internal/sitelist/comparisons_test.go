@@ -4,11 +4,11 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func emptyRevision(number uint64) *fsm.Revision {

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/journal"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"

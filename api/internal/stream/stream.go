@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/feed"
+	"github.com/org/envoy-control-plane/api/internal/feed"
 	"github.com/org/envoy-control-plane/api/internal/problem"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"

@@ -15,8 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func must(t *testing.T, err error) {
@@ -27,11 +27,11 @@ func must(t *testing.T, err error) {
 }
 
 // startServers returns a primary and two standbys.
-func startServers(t *testing.T) (primary, one, two *local.Postgres) {
+func startServers(t *testing.T) (primary, one, two *launch.Postgres) {
 	dir := t.TempDir()
-	start := func(name, follow string) *local.Postgres {
-		options := local.PostgresOptions{Dir: filepath.Join(dir, name), Follow: follow, NoSync: true}
-		server, err := local.StartPostgres(t.Context(), options)
+	start := func(name, follow string) *launch.Postgres {
+		options := launch.PostgresOptions{Dir: filepath.Join(dir, name), Follow: follow, NoSync: true}
+		server, err := launch.StartPostgres(t.Context(), options)
 		must(t, err)
 		t.Cleanup(func() {
 			server.Kill()
@@ -41,8 +41,8 @@ func startServers(t *testing.T) (primary, one, two *local.Postgres) {
 	}
 	primary = start("primary", "")
 	must(t, primary.Stop(t.Context()))
-	must(t, local.CopyPostgres(t.Context(), primary, filepath.Join(dir, "one")))
-	must(t, local.CopyPostgres(t.Context(), primary, filepath.Join(dir, "two")))
+	must(t, launch.CopyPostgres(t.Context(), primary, filepath.Join(dir, "one")))
+	must(t, launch.CopyPostgres(t.Context(), primary, filepath.Join(dir, "two")))
 	primary = start("primary", "")
 	return primary, start("one", primary.URL), start("two", primary.URL)
 }
@@ -66,7 +66,7 @@ func TestReadsFollowReplicas(t *testing.T) {
 	t.Cleanup(p.Close)
 
 	var records atomic.Pointer[[]string]
-	publish := func(servers ...*local.Postgres) {
+	publish := func(servers ...*launch.Postgres) {
 		var addresses []string
 		for _, server := range servers {
 			addresses = append(addresses, fmt.Sprint("127.0.0.1:", server.Port))
@@ -103,7 +103,7 @@ func TestReadsFollowReplicas(t *testing.T) {
 		}
 		return port
 	}
-	awaitRead := func(what string, server *local.Postgres) {
+	awaitRead := func(what string, server *launch.Postgres) {
 		testkit.Until(t, what, func() bool { return read(func(context.Context) {}) == server.Port })
 	}
 	// occupy starts six reads, of which each standby runs one. They hang until finish is called.
@@ -165,7 +165,7 @@ func TestReadsFollowReplicas(t *testing.T) {
 }
 
 func TestTimeoutSuspendsReplica(t *testing.T) {
-	server, err := local.StartPostgres(t.Context(), local.PostgresOptions{Dir: filepath.Join(t.TempDir(), "db"), NoSync: true})
+	server, err := launch.StartPostgres(t.Context(), launch.PostgresOptions{Dir: filepath.Join(t.TempDir(), "db"), NoSync: true})
 	must(t, err)
 	t.Cleanup(func() {
 		server.Kill()

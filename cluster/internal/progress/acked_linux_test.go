@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func TestAckedExcludesTheSendBuffer(t *testing.T) {

@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/cluster/sources/consul"
-	"github.com/org/envoy-control-plane/deploy/testkit"
-	"github.com/org/envoy-control-plane/deploy/testkit/registrytest"
+	"github.com/org/envoy-control-plane/cluster/sources/registrytest"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // fake is a Consul that answers what the test says. A query with the index of the last change waits for the next one.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/org/envoy-control-plane/cluster/sources/consul"
 	"github.com/org/envoy-control-plane/cluster/sources/dns"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit/registrytest"
+	"github.com/org/envoy-control-plane/cluster/sources/registrytest"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // server starts a real Consul. register has it know an instance with a check.

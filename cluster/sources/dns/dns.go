@@ -14,11 +14,11 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/org/envoy-control-plane/cluster/outbound"
 	"github.com/org/envoy-control-plane/cluster/sources/internal/entries"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/locality"
+	"github.com/org/envoy-control-plane/internal/outbound"
 )
 
 const (

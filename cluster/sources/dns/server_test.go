@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit/registrytest"
+	"github.com/org/envoy-control-plane/cluster/sources/registrytest"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 func TestCoreDNS(t *testing.T) {

@@ -16,10 +16,10 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/org/envoy-control-plane/cluster/outbound"
 	"github.com/org/envoy-control-plane/cluster/sources/registry"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/outbound"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // followed is a cluster that a test follows until it ends.

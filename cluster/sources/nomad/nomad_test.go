@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/cluster/sources/nomad"
-	"github.com/org/envoy-control-plane/deploy/testkit/registrytest"
+	"github.com/org/envoy-control-plane/cluster/sources/registrytest"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 

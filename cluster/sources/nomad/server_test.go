@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/cluster/sources/nomad"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit/registrytest"
+	"github.com/org/envoy-control-plane/cluster/sources/registrytest"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 func TestNomad(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"os"
 	"strings"
 
-	"github.com/org/envoy-control-plane/cluster/outbound"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/outbound"
 )
 
 // MaxAnswer bounds an answer of a registry in bytes.

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // WrapperType is the type of the message that gives a resource a name, aliases and a TTL.

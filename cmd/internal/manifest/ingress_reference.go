@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/org/envoy-control-plane/internal/gateway/credentials"
+	"github.com/org/envoy-control-plane/internal/envoy/credentials"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 

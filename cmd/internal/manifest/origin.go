@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // Origin is the position of a document in the input.

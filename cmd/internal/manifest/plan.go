@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // Plan sorts Envoy messages by how they are written. Endpoints and secrets reach the proxies

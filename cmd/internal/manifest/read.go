@@ -14,9 +14,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // Document is a JSON value and its position in the input.

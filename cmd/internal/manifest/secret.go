@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/gateway/credentials"
+	"github.com/org/envoy-control-plane/internal/envoy/credentials"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 

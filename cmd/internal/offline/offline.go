@@ -17,9 +17,9 @@ import (
 
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/api/resource"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/resource"
 	"github.com/org/envoy-control-plane/internal/keys/keyring"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/released"
+	"github.com/org/envoy-control-plane/internal/test/released"
 )
 
 // Agents and nodes are upgraded separately, so the wire format may only grow.
@@ -20,5 +20,5 @@ func TestReleasedProtocol(t *testing.T) {
 		"certificate subject: "+EnrolmentSubject("ID").String(),
 		"sample token: "+sampleToken().Encode(),
 		fmt.Sprintf("sample snapshot: %q", sampleSnapshot()))
-	released.Check(t, "../../../deploy/released/interfaces/agentapi.txt", facts)
+	released.Check(t, "../../../internal/test/released/interfaces/agentapi.txt", facts)
 }

@@ -25,10 +25,10 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/cluster/pending"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/pending"
 	"github.com/org/envoy-control-plane/internal/pki"
 )
 

@@ -15,13 +15,13 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 	"github.com/org/envoy-control-plane/internal/envoy/nearest"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 	"github.com/org/envoy-control-plane/internal/gateway/substitute/substitutetest"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func resource(url, name, body string, references ...*fsmpb.Reference) *fsmpb.Resource {

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const shadowBootstrap = `
@@ -48,11 +48,11 @@ func TestEnvoyAgreesOnShadowing(t *testing.T) {
 		}
 		hosts = append(hosts, host(fmt.Sprint("h", i), table...))
 	}
-	ports, err := local.FreePorts(1)
+	ports, err := launch.FreePorts(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{
+	envoy, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{
 		Bootstrap: fmt.Appendf(nil, shadowBootstrap, ports[0], strings.Join(hosts, ", ")), Dir: t.TempDir(),
 	})
 	if err != nil {

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // oldEnvoys returns one notice if connected proxies of a fleet run an unsupported Envoy version.

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // alternative says what to use instead of a field of the experimental channel.

@@ -11,8 +11,8 @@ import (
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // TestSchemasMatchEnvoyGateway checks that Envoy Gateway has each of our fields, and that we accept

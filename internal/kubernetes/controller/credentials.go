@@ -13,7 +13,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/gateway/credentials"
+	"github.com/org/envoy-control-plane/internal/envoy/credentials"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 

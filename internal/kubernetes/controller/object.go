@@ -15,7 +15,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/gateway/credentials"
+	"github.com/org/envoy-control-plane/internal/envoy/credentials"
 	"github.com/org/envoy-control-plane/internal/gateway/ingress"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"

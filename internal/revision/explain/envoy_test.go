@@ -33,9 +33,9 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // scenario is a fleet and the requests to send to it.
@@ -76,7 +76,7 @@ func compareWithEnvoy(t *testing.T, scenarios []scenario, outcomes map[string]in
 	}
 	text, err := protojson.Marshal(bootstrap)
 	must(t, err)
-	envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: text, Dir: t.TempDir(), LogLevel: "error"})
+	envoy, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bootstrap: text, Dir: t.TempDir(), LogLevel: "error"})
 	must(t, err)
 	defer func() { _ = envoy.Stop(t.Context()) }()
 	testkit.Until(t, "Envoy is ready", func() bool {
@@ -136,7 +136,7 @@ func agrees(x wire.Explanation, got observation, in wire.ExplainRequest) bool {
 func send(t *testing.T, in wire.ExplainRequest) observation {
 	t.Helper()
 	req, _ := ParseRequest(in)
-	conn, err := net.Dial("tcp", local.Loopback(int(req.port)))
+	conn, err := net.Dial("tcp", launch.Loopback(int(req.port)))
 	must(t, err)
 	defer conn.Close()
 	must(t, conn.SetDeadline(time.Now().Add(testkit.Patience)))
@@ -270,7 +270,7 @@ func compareSeeds(t *testing.T, count uint64, portsEach int, generate func(seed 
 	t.Helper()
 	outcomes := map[string]int{}
 	for seeds := range slices.Chunk(slices.Collect(testkit.Seeds(t, count)), 100) {
-		ports, err := local.FreePorts(len(seeds) * portsEach)
+		ports, err := launch.FreePorts(len(seeds) * portsEach)
 		must(t, err)
 		var scenarios []scenario
 		for i, seed := range seeds {

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/gateway"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // A new site must not cost a comparison of all sites.

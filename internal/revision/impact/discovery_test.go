@@ -10,12 +10,12 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/envoy/lint"
 	"github.com/org/envoy-control-plane/internal/gateway"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 var siteHosts = []string{"a.test", "b.test", "x.a.test", "*.a.test"}

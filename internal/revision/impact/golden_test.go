@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestGolden pins the site list, the route map and two previews of each scenario, which must agree with

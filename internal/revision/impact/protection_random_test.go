@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // A change has a loss exactly if explain finds a request that no longer needs its token. MayRemove

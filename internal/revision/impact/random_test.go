@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // randomFleet builds a fleet from a list of choices, so that changing one choice is a small edit.

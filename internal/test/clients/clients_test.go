@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // TestGeneratedClients needs the generators of `make generators`.

@@ -20,8 +20,8 @@ import (
 
 // These paths are relative to the root of a checkout.
 const (
-	releasesFile   = "deploy/released/releases.txt"
-	exceptionsFile = "deploy/released/interfaces/exceptions.txt"
+	releasesFile   = "internal/test/released/releases.txt"
+	exceptionsFile = "internal/test/released/interfaces/exceptions.txt"
 	openAPIFile    = "api/openapi/openapi.yaml"
 	suitesDir      = "internal/test"
 )

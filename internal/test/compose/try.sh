@@ -37,7 +37,7 @@ main() {
   trap cleanup EXIT
   engine "$work"
   network
-  envoy="$(cd "$root" && python3 deploy/local/fetch_envoy.py)"
+  envoy="$(cd "$root" && python3 internal/tools/fetch_envoy.py)"
   podman_compose
   golang
   build localhost/envoy-control-plane:dev "$root"
@@ -124,7 +124,7 @@ if [[ "${1-}" != inside ]]; then
   for which; do [[ "$which" == dev || "$which" == prod ]] || fail "there is no $which"; done
   export ECP_TRY="$*"
   podman_compose
-  (cd "$root" && python3 deploy/local/fetch_envoy.py >/dev/null)
+  (cd "$root" && python3 internal/tools/fetch_envoy.py >/dev/null)
   inside "$self" --net aardvark-dns=/usr/lib/podman/aardvark-dns curl=curl iptables=iptables iproute2=ip jq=jq openssl=openssl \
     libnginx-mod-stream=nginx postgresql=/usr/bin/psql prometheus=prometheus prometheus-alertmanager=prometheus-alertmanager \
     prometheus-postgres-exporter=prometheus-postgres-exporter

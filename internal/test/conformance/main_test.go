@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/namespace"
 	"github.com/org/envoy-control-plane/internal/test/internal/emulator"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
 )
 
 // isolated is set in the environment of the process inside the namespaces.

@@ -16,8 +16,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func TestIPv6Addresses(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
 )
 
 func TestExternalNameService(t *testing.T) {
@@ -19,7 +19,7 @@ func TestExternalNameService(t *testing.T) {
 	s := newScenario(t, sharedNodes)
 	port := s.spare[0]
 	allowed, other := startPod("allowed", port), startPod("other", port)
-	named := must(local.StartUpstream(local.Loopback(port), local.UpstreamHandler("named")))
+	named := must(launch.StartUpstream(launch.Loopback(port), launch.UpstreamHandler("named")))
 	t.Cleanup(func() { s.ok(nil, named.Stop(context.Background())) })
 	name := func(host, ports string) {
 		s.apply("Service/api", fmt.Sprintf("spec: {type: ExternalName, externalName: '%s', ports: [%s]}", host, ports))

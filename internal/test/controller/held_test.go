@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const (
@@ -46,7 +46,7 @@ func (s *scenario) wantHoldsToSurviveRestart() {
 }
 
 func (s *scenario) occupy(port int) net.Listener {
-	l := must(net.Listen("tcp", local.Loopback(port)))
+	l := must(net.Listen("tcp", launch.Loopback(port)))
 	s.Cleanup(func() { l.Close() })
 	return l
 }

@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // application has the Ingresses that a popular application's manual or Helm chart prescribes, and the
@@ -186,7 +186,7 @@ func (s *scenario) visit(v visit) string {
 	method, target, _ := strings.Cut(v.request, " ")
 	host, path, _ := strings.Cut(target, "/")
 	dialer := tls.Dialer{Config: &tls.Config{ServerName: host, InsecureSkipVerify: true}}
-	conn, err := dialer.DialContext(s.Context(), "tcp", local.Loopback(s.spare[0]))
+	conn, err := dialer.DialContext(s.Context(), "tcp", launch.Loopback(s.spare[0]))
 	if err != nil {
 		return describe(err)
 	}
@@ -213,7 +213,7 @@ func TestIngressesOfPopularApplications(t *testing.T) {
 	for _, name := range []string{"web", "other"} {
 		outpost = s.backend(name)
 		s.ok(nil, outpost.Stop(t.Context()))
-		outpost.Upstream = must(local.StartUpstream(net.JoinHostPort(outpost.ip, strconv.Itoa(podPort)), applicationHandler(name)))
+		outpost.Upstream = must(launch.StartUpstream(net.JoinHostPort(outpost.ip, strconv.Itoa(podPort)), applicationHandler(name)))
 	}
 	applications := []application{nextcloud(), rancher(), gitLab(), jenkins(), keycloak(), authentik(outpost.Addr)}
 	for _, a := range applications {

@@ -15,8 +15,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const (
@@ -171,7 +170,7 @@ func TestIngressClientCertificates(t *testing.T) {
 	response := func(certificates ...tls.Certificate) func() string {
 		config := &tls.Config{ServerName: "partners.test", Certificates: certificates, InsecureSkipVerify: true}
 		return func() string {
-			r := must(http.NewRequest(http.MethodGet, "https://"+local.Loopback(s.spare[0]), http.NoBody))
+			r := must(http.NewRequest(http.MethodGet, "https://"+launch.Loopback(s.spare[0]), http.NoBody))
 			r.Host, r.Close = config.ServerName, true
 			response, err := (&http.Transport{TLSClientConfig: config}).RoundTrip(r)
 			if err != nil {

@@ -15,9 +15,9 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // fragileFleet is a scenario whose proxies die when they are sent the route "fatal".
@@ -47,7 +47,7 @@ func newFragileFleet(t *testing.T, proxies int, maxDeaths int64) *fragileFleet {
 // growTo replaces the dead proxies, as a Deployment would.
 func (s *fragileFleet) growTo(proxies int) {
 	for ; s.started-int(s.deaths.Load()) < proxies; s.started++ {
-		relay := must(net.Listen("tcp", local.Loopback(0)))
+		relay := must(net.Listen("tcp", launch.Loopback(0)))
 		s.Cleanup(func() { relay.Close() })
 		envoy := s.startProxy(fmt.Sprint("proxy-", s.started), relay.Addr().String())
 		go func() {
@@ -59,7 +59,7 @@ func (s *fragileFleet) growTo(proxies int) {
 }
 
 // forward passes a proxy's xDS connection on to a node, until the fatal route arrives.
-func (s *fragileFleet) forward(proxy net.Conn, envoy *local.Envoy) {
+func (s *fragileFleet) forward(proxy net.Conn, envoy *launch.Envoy) {
 	defer proxy.Close()
 	node, err := net.Dial("tcp", s.nodes.XDS()[0])
 	if err != nil {

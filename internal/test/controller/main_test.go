@@ -16,9 +16,10 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/namespace"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/internal/releases"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
 )
 
 // pathsVariable passes paths, as JSON, to the process inside the namespaces.
@@ -80,7 +81,7 @@ func findPrograms(ctx context.Context) error {
 	}
 	paths.Binary, paths.Servers, paths.NextDefinitions = filepath.Join(bin, "envoy-control-plane"), tools[0], next[0]
 	var errs [4]error
-	paths.Envoy, errs[0] = local.FindEnvoy()
+	paths.Envoy, errs[0] = launch.FindEnvoy()
 	// This channel has fields that the nodes refuse.
 	paths.Definitions, errs[1] = local.GatewayAPIDefinitions(ctx, "experimental")
 	_, errs[2] = local.FindDebian(ctx, "etcd", "etcd-server")
@@ -116,7 +117,9 @@ func nodeOptions(dir string) local.ClusterOptions {
 	key := writeFile(filepath.Join(dir, "secrets.key"), base64.StdEncoding.EncodeToString([]byte(rand.Text() + rand.Text())[:32]))
 	return local.ClusterOptions{
 		Bin: paths.Binary, Nodes: 3, Dir: dir,
-		Each: func(_ int, o *local.NodeOptions) { o.Args = []string{"--secrets-key-file", key, "--proxy-grace", "1s"} },
+		Each: func(_ int, o *launch.NodeOptions) {
+			o.Args = []string{"--secrets-key-file", key, "--proxy-grace", "1s"}
+		},
 	}
 }
 

@@ -22,7 +22,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // An ID is KIND/NAME in the scenario's first namespace, or KIND/NAMESPACE/NAME. IDs and manifests may

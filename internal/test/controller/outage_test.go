@@ -11,9 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // updatesAround changes routes and endpoints immediately before and after a fault, under traffic, and
@@ -80,7 +81,7 @@ func TestRaftLeaderKilled(t *testing.T) {
 			if err != nil || cluster.Plan != "" || len(cluster.Nodes) != 3 {
 				return false
 			}
-			leader = slices.IndexFunc(s.nodes.Options, func(o local.NodeOptions) bool { return o.ID == cluster.Leader })
+			leader = slices.IndexFunc(s.nodes.Options, func(o launch.NodeOptions) bool { return o.ID == cluster.Leader })
 			return leader >= 0
 		})
 		s.nodes.Nodes[leader].Kill()

@@ -18,10 +18,10 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const waitingForMemory = "WaitingForMemory"
@@ -118,7 +118,7 @@ func (s *managed) startLimitedProxy() {
 		Proxy: "proxy", Tenant: s.name, Fleet: s.fleet, XDS: s.nodes.XDS(), MetricsInterval: 10 * time.Second,
 		Own: map[string]any{"overload_manager": pod["overload_manager"]},
 	}))
-	envoy, err := local.StartEnvoy(s.Context(), local.EnvoyOptions{
+	envoy, err := launch.StartEnvoy(s.Context(), launch.EnvoyOptions{
 		Bin: paths.Envoy, Bootstrap: text, Dir: s.TempDir(), LogLevel: "warn", DrainSeconds: int(drainTime.Seconds()),
 	})
 	s.ok(envoy, err)

@@ -24,8 +24,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // define installs a CRD without a schema. On a busy machine, the API server times out while it
@@ -62,7 +61,7 @@ func (s *scenario) wantStatus(route, password, want string) {
 	s.Helper()
 	s.await("the status for "+route, want, func() string {
 		route, path, _ := strings.Cut(route, "/")
-		r := must(http.NewRequest(http.MethodGet, "http://"+local.Loopback(s.port)+"/"+path, http.NoBody))
+		r := must(http.NewRequest(http.MethodGet, "http://"+launch.Loopback(s.port)+"/"+path, http.NoBody))
 		r.Host, r.Close = route+".test", true
 		r.SetBasicAuth("ann", password)
 		response, err := http.DefaultTransport.RoundTrip(r)

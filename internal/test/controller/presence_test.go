@@ -11,8 +11,9 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // absenceGrace is how long a Gateway stays programmed without a proxy.
@@ -107,7 +108,7 @@ func TestProgrammedThroughProxyReplacement(t *testing.T) {
 	})
 
 	// A rolling update, with a new route after each pod.
-	old := []*local.Envoy{s.envoy}
+	old := []*launch.Envoy{s.envoy}
 	old = append(old, s.startProxy("old-1"))
 	s.wantProxies(2)
 	for i, envoy := range old {

@@ -14,7 +14,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
 	"github.com/org/envoy-control-plane/internal/pki"
 )
@@ -111,7 +110,7 @@ func TestRenewalWithoutNodes(t *testing.T) {
 	s.delete("GatewayClass/$NS")
 	s.patch("Gateway/edge", "", "spec: {infrastructure: {parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, name: missing}}}")
 	s.age()
-	s.manage("all", "--server", "http://"+local.Loopback(s.spare[0]))
+	s.manage("all", "--server", "http://"+launch.Loopback(s.spare[0]))
 	s.wantRenewal()
 	s.wantObjects("edge", allObjects)
 }

@@ -19,9 +19,10 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // scenario is one test's part of the cluster: a tenant, a GatewayClass, two namespaces, the Gateway
@@ -40,7 +41,7 @@ type scenario struct {
 	// token is the controller's, for the API server.
 	token      string
 	controller *replica
-	envoy      *local.Envoy
+	envoy      *launch.Envoy
 	// bootstrap is merged into that of each new proxy.
 	bootstrap map[string]any
 	// metricsInterval makes new proxies send metrics.
@@ -53,7 +54,7 @@ var scenarios atomic.Int64
 func newScenario(t *testing.T, nodes *local.Cluster) *scenario { return newScenarioOn(t, nodes, kube) }
 
 func newScenarioOn(t *testing.T, nodes *local.Cluster, k *local.Kubernetes) *scenario {
-	name, ports := fmt.Sprint("test-", scenarios.Add(1)), must(local.FreePorts(3))
+	name, ports := fmt.Sprint("test-", scenarios.Add(1)), must(launch.FreePorts(3))
 	s := &scenario{
 		T: t, name: name, other: name + "-other", fleet: name + ".edge", port: ports[0], spare: ports[1:], nodes: nodes, kube: k, token: k.Token,
 		api:       must(client.New(client.Options{Servers: nodes.URLs(), Tenant: name, Strong: true, RetryFor: testkit.Patience})),
@@ -106,7 +107,7 @@ func (s *scenario) await(what, want string, get func() string) {
 
 // replica is a process of the controller.
 type replica struct {
-	*local.Process
+	*launch.Process
 	url string
 }
 
@@ -114,7 +115,7 @@ type replica struct {
 func (s *scenario) start(flags ...string) { s.startBinary(paths.Binary, flags...) }
 
 func (s *scenario) startBinary(binary string, flags ...string) {
-	dir, address := s.TempDir(), local.Loopback(must(local.FreePorts(1))[0])
+	dir, address := s.TempDir(), launch.Loopback(must(launch.FreePorts(1))[0])
 	process, err := local.StartProgram(s.Context(), local.ProgramOptions{
 		Path: binary, Dir: dir, Ready: local.Answers("http://" + address + "/healthz"),
 		Args: append([]string{
@@ -165,13 +166,13 @@ func (r *replica) metric(series string) int {
 
 // startProxy starts an Envoy, once the controller has created the fleet. Several share their ports.
 // Without addresses, it connects to the nodes.
-func (s *scenario) startProxy(id string, xds ...string) *local.Envoy {
+func (s *scenario) startProxy(id string, xds ...string) *launch.Envoy {
 	if xds == nil {
 		xds = s.nodes.XDS()
 	}
 	testkit.Eventually(s, "the fleet", func() error { _, err := s.api.GetFleet(s.Context(), s.fleet); return err })
 	text := must(bootstrap.Envoy(bootstrap.Options{Proxy: id, Tenant: s.name, Fleet: s.fleet, XDS: xds, Own: s.bootstrap, MetricsInterval: s.metricsInterval}))
-	envoy, err := local.StartEnvoy(s.Context(), local.EnvoyOptions{Bin: paths.Envoy, Bootstrap: text, Dir: s.TempDir()})
+	envoy, err := launch.StartEnvoy(s.Context(), launch.EnvoyOptions{Bin: paths.Envoy, Bootstrap: text, Dir: s.TempDir()})
 	s.ok(envoy, err)
 	s.Cleanup(envoy.Kill)
 	s.envoy = envoy

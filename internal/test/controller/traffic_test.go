@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const podPort = 8080
@@ -26,14 +26,14 @@ var pods atomic.Int64
 
 // pod is a backend that responds with its name. It outlasts the test, whose traffic ends during cleanup.
 type pod struct {
-	*local.Upstream
+	*launch.Upstream
 	ip string
 }
 
 func startPod(name string, port int) *pod {
 	n := pods.Add(1)
 	p := &pod{ip: fmt.Sprintf("10.244.%d.%d", 1+n/200, 1+n%200)}
-	p.Upstream = must(local.StartUpstream(net.JoinHostPort(p.ip, strconv.Itoa(port)), local.UpstreamHandler(name)))
+	p.Upstream = must(launch.StartUpstream(net.JoinHostPort(p.ip, strconv.Itoa(port)), launch.UpstreamHandler(name)))
 	return p
 }
 
@@ -69,7 +69,7 @@ const closed = "closed"
 // request returns the name of the pod that has responded for a route, the status code and body, or an error.
 // It uses a new connection, so that the client never hides a failure by retrying.
 func request(port int, route string) string {
-	r := must(http.NewRequest(http.MethodGet, "http://"+local.Loopback(port), http.NoBody))
+	r := must(http.NewRequest(http.MethodGet, "http://"+launch.Loopback(port), http.NoBody))
 	r.Host, r.Close = route+".test", true
 	response, err := (&http.Client{Timeout: testkit.Patience}).Do(r)
 	if err != nil {
@@ -112,7 +112,7 @@ func (s *scenario) wantCertificate(want string) {
 	s.Helper()
 	s.await("the certificate", want, func() string {
 		dialer := &net.Dialer{Timeout: 10 * time.Second}
-		conn, err := tls.DialWithDialer(dialer, "tcp", local.Loopback(s.spare[0]), &tls.Config{ServerName: "steady.test", InsecureSkipVerify: true})
+		conn, err := tls.DialWithDialer(dialer, "tcp", launch.Loopback(s.spare[0]), &tls.Config{ServerName: "steady.test", InsecureSkipVerify: true})
 		if err != nil {
 			return describe(err)
 		}

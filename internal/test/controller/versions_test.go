@@ -13,8 +13,8 @@ import (
 
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // installNext applies a channel of the next Gateway API version over the installed CRDs. It does not

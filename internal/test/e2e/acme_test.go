@@ -16,9 +16,10 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // guardedSite is siteYAML behind a Lua login, with require_tls on two of its three virtual hosts.
@@ -64,7 +65,7 @@ func TestCertificateOfAGuardedSite(t *testing.T) {
 	issuedBy := func(ca string) {
 		t.Helper()
 		testkit.Eventually(t, "a certificate from "+ca, func() error {
-			conn, err := tls.DialWithDialer(&net.Dialer{Timeout: time.Minute}, "tcp", local.Loopback(ports[1]), &tls.Config{InsecureSkipVerify: true})
+			conn, err := tls.DialWithDialer(&net.Dialer{Timeout: time.Minute}, "tcp", launch.Loopback(ports[1]), &tls.Config{InsecureSkipVerify: true})
 			if err != nil {
 				return err
 			}
@@ -98,7 +99,7 @@ func TestCertificateOfAGuardedSite(t *testing.T) {
 		host, cookie string
 		want         int
 	}{{"shop", "ann", 301}, {"www", "ann", 301}, {"api", "ann", 200}, {"api", "", 401}} {
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+local.Loopback(ports[0])+"/cart", http.NoBody)
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+launch.Loopback(ports[0])+"/cart", http.NoBody)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // reboot kills the agent and its Envoy, runs meanwhile, and starts the agent again.

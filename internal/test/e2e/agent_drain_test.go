@@ -18,8 +18,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const healthURL = "http://127.0.0.1:8081/any/path"
@@ -109,7 +110,7 @@ func keepProbing(t *testing.T, url string, check func(response string)) (stop fu
 }
 
 func serveOn(t *testing.T, address string, handler http.HandlerFunc) {
-	if _, err := local.StartUpstream(address, handler); err != nil {
+	if _, err := launch.StartUpstream(address, handler); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -23,10 +23,10 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/namespace"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/internal/releases"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // agentFleet is the fleet edge, whose machines each have a network namespace. The nodes and the
@@ -74,7 +74,7 @@ func newAgentFleet(t *testing.T, nodes int) *agentFleet {
 	var err error
 	f.bridge, err = namespace.NewBridge("fleet", fleetBridge+"/24")
 	f.check(err)
-	_, err = local.StartUpstream(fleetBridge+":10080", local.UpstreamHandler("web"))
+	_, err = launch.StartUpstream(fleetBridge+":10080", launch.UpstreamHandler("web"))
 	f.check(err)
 	quick := &wire.Strategy{Steps: []wire.StrategyStep{{Percent: 100}}, Timeout: "3m", Bake: "1s"}
 	_, err = f.startNodes(nodes).PutFleet(t.Context(), "edge", wire.FleetPut{Settings: &wire.FleetSettings{Strategy: quick}})

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestJoinNamesNoexecAndOldEnvoys also covers the notice of apply. No older Envoy than the oldest
@@ -57,7 +57,7 @@ func TestJoinNamesNoexecAndOldEnvoys(t *testing.T) {
 		dir := t.TempDir()
 		m.ecpctl("", "bootstrap", id, "--fleet", "edge", "--pki", m.nodeDir, "--out", dir)
 		text := strings.Replace(readText(t, filepath.Join(dir, "bootstrap.yaml")), "\nnode:\n", "\nnode:\n"+version, 1)
-		e, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bin: m.oldest, Bootstrap: []byte(text), Dir: t.TempDir()})
+		e, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bin: m.oldest, Bootstrap: []byte(text), Dir: t.TempDir()})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // loggingListener responds to every host with "ok", and logs the host to standard output.

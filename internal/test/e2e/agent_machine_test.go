@@ -24,10 +24,11 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/namespace"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // shopMachine is one node and one agent whose fleet, edge, serves the HTTPS example. It runs in the
@@ -38,7 +39,7 @@ type shopMachine struct {
 	dir         string // the agent's
 	env         []string
 	api         *client.Client
-	node, agent *local.Process
+	node, agent *launch.Process
 	// oldest and newest are scripts that run those Envoy versions.
 	oldest, newest string
 }
@@ -71,7 +72,7 @@ func newShopMachine(t *testing.T) *shopMachine {
 	}
 	m.startNode()
 	for _, address := range []string{"127.0.0.1:10080", "127.0.0.1:10081"} {
-		if _, err := local.StartUpstream(address, local.UpstreamHandler("shop")); err != nil {
+		if _, err := launch.StartUpstream(address, launch.UpstreamHandler("shop")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -98,7 +99,7 @@ func envoyScript(t testing.TB, envoy, args string) string {
 
 // pinnedEnvoyScript returns a script that runs the pinned Envoy with one worker.
 func pinnedEnvoyScript(t testing.TB) string {
-	envoy, err := local.FindEnvoy()
+	envoy, err := launch.FindEnvoy()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +145,7 @@ func (m *shopMachine) awaitRollout(state string) (r wire.Rollout) {
 }
 
 // start starts a server, whose log is printed if the test fails.
-func (m *shopMachine) start(program string, args ...string) *local.Process {
+func (m *shopMachine) start(program string, args ...string) *launch.Process {
 	m.t.Helper()
 	p, err := local.StartProgram(m.t.Context(), local.ProgramOptions{Path: filepath.Join(bin, program), Args: args, Dir: m.t.TempDir()})
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestRestartKeepsAccessRules restarts a machine, with and without its node, while a rollout protects

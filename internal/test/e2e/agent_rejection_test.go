@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // awaitExit waits until "ecp-agent status" exits with a code, and its output has all the texts.

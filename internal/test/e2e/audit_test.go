@@ -12,9 +12,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/local"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // awaitAction waits until the audit log, read through a node, has an action with its caller.

@@ -8,16 +8,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // Another program takes one site's port while the only proxy is down.
 func TestABusyPortBlocksNoOtherSite(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, "", "--secrets-key-file", secretsKey(t))
-	ports, upstream := freePorts(t, 3), local.Loopback(startUpstream(t, "blue"))
+	ports, upstream := freePorts(t, 3), launch.Loopback(startUpstream(t, "blue"))
 	cert, key := certificate(t, "sites", func(x *x509.Certificate) { x.DNSNames = []string{"*.sites.test"} })
 	c.ecpctl(0, "", "secrets", "put", "sites", "--cert", cert, "--key", key)
 	expose := func(host string, flags ...string) {
@@ -36,7 +36,7 @@ func TestABusyPortBlocksNoOtherSite(t *testing.T) {
 	if err := envoy.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	defer occupy(t, local.Loopback(ports[2])).Close()
+	defer occupy(t, launch.Loopback(ports[2])).Close()
 	c.startEnvoy(options)
 	isRejected := func() bool { return strings.Contains(c.ecpctl(0, "", "proxies", "--fleet", "edge"), "rejected") }
 	testkit.Until(t, "the rejection", isRejected)

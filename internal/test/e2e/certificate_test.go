@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // certify makes authorities, and lets the nodes take only connections with certificates. It returns the directory of
@@ -42,13 +42,13 @@ func (c *cluster) ca(args ...string) {
 }
 
 // startFrom starts the Envoy whose bootstrap `ecpctl bootstrap --out` has written.
-func (c *cluster) startFrom(dir string) *local.Envoy {
+func (c *cluster) startFrom(dir string) *launch.Envoy {
 	c.t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "bootstrap.yaml"))
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	envoy, err := local.StartEnvoy(c.t.Context(), local.EnvoyOptions{Bootstrap: text, Dir: dir})
+	envoy, err := launch.StartEnvoy(c.t.Context(), launch.EnvoyOptions{Bootstrap: text, Dir: dir})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func (c *cluster) certificateOf(proxy string) string {
 }
 
 // admin returns what the admin interface of an Envoy answers.
-func admin(t *testing.T, envoy *local.Envoy, path string) string {
+func admin(t *testing.T, envoy *launch.Envoy, path string) string {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+envoy.Admin+path, http.NoBody)
 	if err != nil {
@@ -99,7 +99,7 @@ func TestCertificatesUnderLoad(t *testing.T) {
 		t.Helper()
 		c.ecpctl(0, "", "bootstrap", proxy, "--fleet", "edge", "--pki", authorities, "--out", filepath.Join(dir, proxy))
 	}
-	envoys := map[string]*local.Envoy{}
+	envoys := map[string]*launch.Envoy{}
 	for _, proxy := range []string{"edge-0", "edge-1"} {
 		renew(proxy)
 		envoys[proxy] = c.startFrom(filepath.Join(dir, proxy))
@@ -214,9 +214,9 @@ func TestEncryptedREST(t *testing.T) {
 	cert, authority := filepath.Join(dir, "cp-0"), filepath.Join(dir, "nodes.crt")
 	c.ca("issue", "--dir", dir, "--node", "cp-0", "--host", "127.0.0.1", "--out", cert)
 	settings := []string{"HTTP_CERT=" + cert + ".crt", "HTTP_KEY=" + cert + ".key", fmt.Sprint("SERVER_PORT=", p[0])}
-	node, err := local.StartNode(local.NodeOptions{
+	node, err := launch.StartNode(launch.NodeOptions{
 		Bin: filepath.Join(bin, "envoy-control-plane"), ID: "cp-0", Dir: dir, Env: settings,
-		Ports: local.Ports{HTTP: p[0], Metrics: p[1], XDS: p[2], Raft: p[3], Gossip: p[4]},
+		Ports: launch.Ports{HTTP: p[0], Metrics: p[1], XDS: p[2], Raft: p[3], Gossip: p[4]},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/org/envoy-control-plane/api/openapi/checker"
+	"github.com/org/envoy-control-plane/internal/test/checker"
 )
 
 // openAPIChecker is shared by all tests, because loading the document is expensive.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // TestConsoleAdministration uploads a certificate, joins a machine and finds both in the audit log.

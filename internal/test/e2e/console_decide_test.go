@@ -13,9 +13,9 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // user activates the button or link whose text starts with a label, as a person with one input device does.
@@ -136,7 +136,7 @@ func TestConsoleApproval(t *testing.T) {
 	fleet := c.urls[0] + "/api/v1/tenants/default/fleets/edge"
 	put(t, fleet, `{"settings": {"site_check": "off", "strategy": {"bake": "1ms",
 		"steps": [{"selector": "region=eu", "approval": true}, {"selector": "region=us", "approval": true}, {"percent": 100}]}}}`)
-	exposeOverHTTP(c, port, "shop.example.com", local.Loopback(startUpstream(t, "first")), "--strategy", "now")
+	exposeOverHTTP(c, port, "shop.example.com", launch.Loopback(startUpstream(t, "first")), "--strategy", "now")
 	for _, region := range []string{"eu", "us", "ap"} {
 		c.startEnvoy(bootstrap.Options{Proxy: "edge-" + region, Fleet: "edge", Region: region})
 	}
@@ -146,7 +146,7 @@ func TestConsoleApproval(t *testing.T) {
 	})
 
 	for _, u := range keyboardAndPhone() {
-		backend := local.Loopback(startUpstream(t, u.name))
+		backend := launch.Loopback(startUpstream(t, u.name))
 		exposeOverHTTP(c, port, "shop.example.com", backend, "-m", "move the shop "+markup)
 		b := openConsole(t, c.nodes[0].URL()+"/#/default/fleets/edge")
 		u.prepare(b)
@@ -173,7 +173,7 @@ func TestConsoleOutage(t *testing.T) {
 	t.Parallel()
 	c, ports := startCluster(t, 1, ""), freePorts(t, 1)
 	put(t, c.urls[0]+"/api/v1/tenants/default/fleets/edge", `{"settings": {"site_check": "off", "strategy": "now"}}`)
-	backend := local.Loopback(startUpstream(t, "shop"))
+	backend := launch.Loopback(startUpstream(t, "shop"))
 	for _, u := range keyboardAndPhone() {
 		exposeOverHTTP(c, ports[0], u.name+".example.com", backend)
 	}
@@ -205,7 +205,7 @@ func TestConsoleOutage(t *testing.T) {
 
 // statusOfSite returns 0 if there is no response.
 func statusOfSite(t *testing.T, port int, host string) int {
-	req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+local.Loopback(port), http.NoBody)
+	req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+launch.Loopback(port), http.NoBody)
 	req.Host = host
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
@@ -221,7 +221,7 @@ func TestConsoleHistory(t *testing.T) {
 	c, ports := startCluster(t, 1, ""), freePorts(t, 2)
 	put(t, c.urls[0]+"/api/v1/tenants/default/fleets/edge",
 		`{"settings": {"site_check": "off", "strategy": {"steps": [{"percent": 100}], "bake": "1ms"}}}`)
-	backend := local.Loopback(startUpstream(t, "shop"))
+	backend := launch.Loopback(startUpstream(t, "shop"))
 	exposeOverHTTP(c, ports[0], "shop.example.com", backend, "-m", "open the shop")
 	c.startEnvoy(bootstrap.Options{Proxy: "edge-1", Fleet: "edge", MetricsInterval: time.Second})
 	b := openConsole(t, c.nodes[0].URL()+"/#/default/fleets/edge/history")

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
 )
 
 // siteForm is the console of a fleet whose site shop.example.com forwards to backend.
@@ -29,7 +29,7 @@ func TestConsoleSiteForm(t *testing.T) {
 	put(t, c.urls[0]+"/api/v1/tenants/default/fleets/edge", `{"settings": {"strategy": {"steps": [{"percent": 100}], "bake": "1s"}}}`)
 	f := &siteForm{
 		sitesPage: sitesPage{browser: openConsole(t, c.nodes[0].URL()), cluster: c, port: ports[0]},
-		backend:   local.Loopback(startUpstream(t, "shop")),
+		backend:   launch.Loopback(startUpstream(t, "shop")),
 	}
 	f.does("record what the form sends", `(() => {
 		const real = fetch;
@@ -66,7 +66,7 @@ func (f *siteForm) sends(patch string) {
 }
 
 func (f *siteForm) addSite() {
-	canary := local.Loopback(startUpstream(f.t, "canary"))
+	canary := launch.Loopback(startUpstream(f.t, "canary"))
 	f.press("Add site")
 	f.hasOpen()
 	f.picture("console-form-empty")

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestConsoleSiteOptions gives a site a password and limits in the browser, changes its paths and
@@ -32,7 +32,7 @@ func TestConsoleSiteOptions(t *testing.T) {
 	b.choose("none")
 	b.unfold("Access", "Traffic", "Listener")
 	b.choose("users")
-	backend := local.Loopback(startUpstream(t, "wiki"))
+	backend := launch.Loopback(startUpstream(t, "wiki"))
 	fill("host wiki.example.com", "targets 127.0.0.1:1, "+backend, "http_port "+strconv.Itoa(port), "bind 127.0.0.1")
 	b.invalid("basic_auth_user", "must not be empty")
 	fill("basic_auth_user ann", "allow 127.0.0.0/8", "rate_limit often")
@@ -53,7 +53,7 @@ func TestConsoleSiteOptions(t *testing.T) {
 	c.startEnvoy(bootstrap.Options{Proxy: "edge-1", Fleet: "edge", MetricsInterval: time.Second})
 	for password, want := range map[string]int{password: http.StatusOK, "wrong": http.StatusUnauthorized} {
 		testkit.Eventually(t, "a request with a password", func() error {
-			req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+local.Loopback(port), http.NoBody)
+			req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+launch.Loopback(port), http.NoBody)
 			req.Host = "wiki.example.com"
 			req.SetBasicAuth("ann", password)
 			resp, err := http.DefaultClient.Do(req)

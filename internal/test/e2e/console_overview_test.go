@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/structpb"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const namedCluster = `{"@type": type.googleapis.com/envoy.config.cluster.v3.Cluster, name: %s}`

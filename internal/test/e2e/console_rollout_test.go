@@ -11,9 +11,9 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // markup is part of each proxy's ID and each change, and must stay text.
@@ -25,13 +25,13 @@ type rolloutPage struct {
 
 	cluster *cluster
 	fleet   string
-	envoys  map[string]*local.Envoy
+	envoys  map[string]*launch.Envoy
 }
 
 func TestConsoleRollout(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, "", "--proxy-grace", "100ms")
-	p := &rolloutPage{cluster: c, fleet: c.urls[0] + "/api/v1/tenants/default/fleets/edge", envoys: map[string]*local.Envoy{}}
+	p := &rolloutPage{cluster: c, fleet: c.urls[0] + "/api/v1/tenants/default/fleets/edge", envoys: map[string]*launch.Envoy{}}
 	c.ecpctl(0, fleetYAML(t, freePorts(t, 1)[0], 80), "apply", "-f", "-", "--fleet", "edge")
 	for i := range 3 {
 		id := fmt.Sprint(markup, i)

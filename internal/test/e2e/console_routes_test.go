@@ -16,7 +16,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
 )
 
 // shopSite has a Gateway with a port offset, and a raw cluster with health checks.
@@ -63,9 +63,9 @@ func TestConsoleTraffic(t *testing.T) {
 	c.options[0].Env = append(c.options[0].Env, "PKI_DIR="+cas)
 	c.start()
 	ports := freePorts(t, 2)
-	payments := local.Loopback(ports[1])
+	payments := launch.Loopback(ports[1])
 	startPayments := func() (stop func()) {
-		u, err := local.StartUpstream(payments, local.UpstreamHandler("payments"))
+		u, err := launch.StartUpstream(payments, launch.UpstreamHandler("payments"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,9 +75,9 @@ func TestConsoleTraffic(t *testing.T) {
 	}
 	stopPayments := startPayments()
 	c.ecpctl(0, "", "endpoints", "put", "payments", payments)
-	c.ecpctl(0, "", "endpoints", "put", "api", local.Loopback(startUpstream(t, "api")), local.Loopback(startUpstream(t, "api")))
+	c.ecpctl(0, "", "endpoints", "put", "api", launch.Loopback(startUpstream(t, "api")), launch.Loopback(startUpstream(t, "api")))
 	for _, service := range []string{"api-v2", "web"} {
-		c.ecpctl(0, "", "endpoints", "put", service, local.Loopback(startUpstream(t, service)))
+		c.ecpctl(0, "", "endpoints", "put", service, launch.Loopback(startUpstream(t, service)))
 	}
 	put(t, c.urls[0]+"/api/v1/tenants/default/fleets/edge", `{"settings": {"strategy": {"steps": [{"percent": 100}], "bake": "1s"}}}`)
 	c.ecpctl(0, fmt.Sprintf(shopSite, ports[0]-80), "apply", "-f", "-", "--fleet", "edge")
@@ -138,7 +138,7 @@ func shop(t *testing.T, port int, paths ...string) {
 	t.Cleanup(client.Wait)
 	client.Go(func() {
 		for i := 0; t.Context().Err() == nil; i++ {
-			req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+local.Loopback(port)+paths[i%len(paths)], http.NoBody)
+			req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+launch.Loopback(port)+paths[i%len(paths)], http.NoBody)
 			req.Host = "shop.example.com"
 			_, _, _ = do(req) // the console shows the failures
 			time.Sleep(10 * time.Millisecond)

@@ -13,7 +13,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
 )
 
 // follow focuses a link and activates it, as a keyboard does.

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // storeRoute has one rule whose backend fails.
@@ -74,7 +74,7 @@ func TestConsoleSites(t *testing.T) {
 	})
 	c.ecpctl(0, "", "secrets", "put", "blog-tls", "--cert", cert, "--key", key)
 	c.ecpctl(0, "", "expose", "blog.example.com", backend, "--secret", "blog-tls", "--https-port", strconv.Itoa(ports[1]))
-	c.ecpctl(0, "", "expose", "api.example.com", local.Loopback(ports[2]), "--no-tls")
+	c.ecpctl(0, "", "expose", "api.example.com", launch.Loopback(ports[2]), "--no-tls")
 	c.ecpctl(0, "", "expose", "reports.example.com", backend, "--no-tls")
 	for _, service := range []string{"web", "payments"} {
 		c.ecpctl(0, "", "endpoints", "put", service, backend)
@@ -95,7 +95,7 @@ func TestConsoleSites(t *testing.T) {
 	p.findIncidents()
 	p.repair(ports[1])
 	p.findStreams()
-	p.revert(backend, local.Loopback(ports[2]))
+	p.revert(backend, launch.Loopback(ports[2]))
 	p.describeRoutes(backend)
 	p.findRequest()
 	p.edit(backend)
@@ -103,7 +103,7 @@ func TestConsoleSites(t *testing.T) {
 
 // visit requests a path exactly as it is written, and returns the request's ID.
 func (p *sitesPage) visit(host, path string) (string, error) {
-	req, _ := http.NewRequestWithContext(p.t.Context(), http.MethodGet, "http://"+local.Loopback(p.port), http.NoBody)
+	req, _ := http.NewRequestWithContext(p.t.Context(), http.MethodGet, "http://"+launch.Loopback(p.port), http.NoBody)
 	req.Host, req.URL.Opaque = host, path
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
@@ -271,7 +271,7 @@ func (p *sitesPage) edit(backend string) {
 	p.press("Sites")
 	p.press("shop.example.com")
 	p.press("Edit site")
-	other := local.Loopback(startUpstream(p.t, "other"))
+	other := launch.Loopback(startUpstream(p.t, "other"))
 	p.paste("[name=targets]", other)
 	p.sees("Overwrite the edit")
 	if sent, err := p.eval("sent"); sent != fmt.Sprintf(`{"targets":[%q]}`, other) {

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
 )
 
 const streamGateway = `apiVersion: gateway.networking.k8s.io/v1
@@ -78,7 +78,7 @@ func (p *sitesPage) loadStreams(ports []int) {
 	for i, protocol := range []string{"tcp", "tcp", "tls", "udp", "udp"} {
 		clients.Go(func() {
 			for p.t.Context().Err() == nil {
-				connectOnce(protocol, local.Loopback(ports[i]))
+				connectOnce(protocol, launch.Loopback(ports[i]))
 				time.Sleep(200 * time.Millisecond)
 			}
 		})

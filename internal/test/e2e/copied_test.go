@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestCopiedBootstrap: the folder of `ecpctl bootstrap --out` works where it was copied to, and a new certificate is taken
@@ -47,7 +47,7 @@ func TestCopiedBootstrap(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: text, Dir: copied}) // its working directory
+	envoy, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bootstrap: text, Dir: copied}) // its working directory
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const corpus = "../../../deploy/examples/corpus"
@@ -27,7 +27,7 @@ func TestCorpus(t *testing.T) {
 	if n < 100 {
 		t.Fatalf("the corpus has %d configurations, want at least 100", n)
 	}
-	byFile, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: []byte(static), Dir: t.TempDir(), LogLevel: "error"})
+	byFile, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bootstrap: []byte(static), Dir: t.TempDir(), LogLevel: "error"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestCorpus(t *testing.T) {
 }
 
 // dumpOf returns what an Envoy answers to /config_dump.
-func dumpOf(t *testing.T, envoy *local.Envoy) string {
+func dumpOf(t *testing.T, envoy *launch.Envoy) string {
 	t.Helper()
 	var text json.RawMessage
 	if err := get("http://"+envoy.Admin+"/config_dump?include_eds", &text); err != nil {
@@ -111,7 +111,7 @@ func staticResources(t *testing.T) (text string, n int) {
 }
 
 // resourcesOf returns the listeners and clusters of an Envoy by kind and name.
-func resourcesOf(envoy *local.Envoy, kind string) (map[string]any, error) {
+func resourcesOf(envoy *launch.Envoy, kind string) (map[string]any, error) {
 	var dump struct{ Configs []map[string]any }
 	if err := get("http://"+envoy.Admin+"/config_dump", &dump); err != nil {
 		return nil, err

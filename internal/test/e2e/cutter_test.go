@@ -8,14 +8,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // startCutter starts a TCP proxy for the nodes' xDS ports. It forwards each connection to
 // a random node, and closes it after a random time of at most 150 ms. Every fourth
 // connection gets up to a second, so that a busy machine makes progress too. cuts returns how
 // many connections it has closed.
-func startCutter(t *testing.T, nodes []*local.Node) (address string, cuts func() int64) {
+func startCutter(t *testing.T, nodes []*launch.Node) (address string, cuts func() int64) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -58,7 +59,7 @@ type detour struct {
 	open []net.Conn
 }
 
-func startDetour(t testing.TB, nodes []*local.Node) *detour {
+func startDetour(t testing.TB, nodes []*launch.Node) *detour {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -78,7 +79,7 @@ func startDetour(t testing.TB, nodes []*local.Node) *detour {
 	return d
 }
 
-func (d *detour) lead(client net.Conn, nodes []*local.Node) {
+func (d *detour) lead(client net.Conn, nodes []*launch.Node) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	node, err := net.Dial("tcp", nodes[d.at%len(nodes)].XDS())

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // visitHTTPS checks that a site is served by an upstream.
@@ -23,7 +23,7 @@ func visitHTTPS(port int, host, upstream string) error {
 		TLSClientConfig:   &tls.Config{ServerName: host, InsecureSkipVerify: true},
 		DisableKeepAlives: true,
 	}
-	req, _ := http.NewRequest(http.MethodGet, "https://"+local.Loopback(port), nil)
+	req, _ := http.NewRequest(http.MethodGet, "https://"+launch.Loopback(port), nil)
 	req.Host = host
 	resp, err := (&http.Client{Transport: transport, Timeout: testkit.Patience}).Do(req)
 	if err != nil {
@@ -53,7 +53,7 @@ func TestADeletedSecretBlocksNoOtherSite(t *testing.T) {
 			expose := func(host, upstream, secret string, flags ...string) {
 				t.Helper()
 				c.ecpctl(0, "", append([]string{
-					"expose", host, local.Loopback(upstreams[upstream]), "--secret", secret, "--fleet", "edge", "--bind", "127.0.0.1",
+					"expose", host, launch.Loopback(upstreams[upstream]), "--secret", secret, "--fleet", "edge", "--bind", "127.0.0.1",
 					"--http-port", strconv.Itoa(ports[0]), "--https-port", strconv.Itoa(ports[1]),
 				}, flags...)...)
 			}

@@ -18,9 +18,10 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/namespace"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // devCluster is a running `envoy-control-plane dev`.
@@ -34,7 +35,7 @@ type devCluster struct {
 
 var devs atomic.Int32
 
-// devOffset returns the offset of another cluster. Its ports are below those that local.FreePorts chooses from, and differ from those of
+// devOffset returns the offset of another cluster. Its ports are below those that launch.FreePorts chooses from, and differ from those of
 // the eight clusters before and after it, and mostly from those of other processes.
 func devOffset() int { return 1000 + int(devs.Add(1))%9*200 + os.Getpid()%20*10 }
 
@@ -44,8 +45,8 @@ func devOffset() int { return 1000 + int(devs.Add(1))%9*200 + os.Getpid()%20*10 
 func onDefaultPorts(t *testing.T, tools ...string) bool {
 	t.Helper()
 	return namespace.Enter(t, func() error {
-		_, err := local.FindEnvoy()
-		all := []error{err, local.FetchPostgres(t.Context())}
+		_, err := launch.FindEnvoy()
+		all := []error{err, launch.FetchPostgres(t.Context())}
 		for program, pkg := range map[string]string{"curl": "curl", "openssl": "openssl", "etcd": "etcd-server"} {
 			_, err := local.FindDebian(t.Context(), program, pkg)
 			all = append(all, err)

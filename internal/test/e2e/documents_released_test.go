@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
 	"github.com/org/envoy-control-plane/internal/test/internal/releases"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // TestReleasedClientSparesDocuments checks that no command of a released ecpctl changes documents or

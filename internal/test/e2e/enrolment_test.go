@@ -17,11 +17,11 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/cmd/pki"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 	"github.com/org/envoy-control-plane/internal/atomicfile"
 	"github.com/org/envoy-control-plane/internal/envoy/sdsfile"
+	"github.com/org/envoy-control-plane/internal/pki"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestEnrolment enables enrolment on a running cluster. It then takes one machine from a join token to

@@ -17,7 +17,7 @@ type envoyBin struct{ version, path string }
 // replaces the newest.
 func envoys(t *testing.T) []envoyBin {
 	t.Helper()
-	fetch := exec.CommandContext(t.Context(), "python3", "../../../deploy/local/fetch_envoy.py", "--all")
+	fetch := exec.CommandContext(t.Context(), "python3", "../../tools/fetch_envoy.py", "--all")
 	fetch.Stderr = os.Stderr
 	out, err := fetch.Output()
 	if err != nil {

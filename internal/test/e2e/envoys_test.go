@@ -5,13 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
 )
 
 // launch starts the Envoy binary bin. If change is not nil, it can edit the bootstrap. The
 // Envoy stops at the end of the test at the latest.
-func (c *cluster) launch(t testing.TB, bin string, o bootstrap.Options, change func(string) string) *local.Envoy {
+func (c *cluster) launch(t testing.TB, bin string, o bootstrap.Options, change func(string) string) *launch.Envoy {
 	t.Helper()
 	if len(o.XDS) == 0 {
 		for _, n := range c.nodes {
@@ -25,7 +25,7 @@ func (c *cluster) launch(t testing.TB, bin string, o bootstrap.Options, change f
 	if change != nil {
 		text = []byte(change(string(text)))
 	}
-	envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{
+	envoy, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{
 		Bin: bin, Bootstrap: text, Dir: t.TempDir(), DrainSeconds: c.drainSeconds,
 	})
 	if err != nil {

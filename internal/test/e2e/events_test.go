@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestEventsOverDeadNodes: a client follows events while other clients write. The test kills

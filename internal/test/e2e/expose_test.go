@@ -22,9 +22,10 @@ import (
 
 	"github.com/coder/websocket"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestExpose takes sites through their life with three nodes, Pebble, and the oldest and the newest
@@ -144,7 +145,7 @@ func TestExpose(t *testing.T) {
 func wantStatusLine(t *testing.T, port int, request, status string) {
 	t.Helper()
 	testkit.Eventually(t, strconv.Quote(request), func() error {
-		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", local.Loopback(port))
+		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", launch.Loopback(port))
 		if err != nil {
 			return err
 		}

@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
-	"github.com/org/envoy-control-plane/internal/gateway/credentials"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/envoy/credentials"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // rawFilterDocument is an ECDS resource that lets all requests pass.
@@ -81,7 +81,7 @@ func (d *drainingTest) replace(documents string) {
 func (d *drainingTest) connect(host string, want int) (conn net.Conn) {
 	d.t.Helper()
 	testkit.Eventually(d.t, host+" responds", func() (err error) {
-		if conn, err = net.Dial("tcp", local.Loopback(d.port)); err != nil {
+		if conn, err = net.Dial("tcp", launch.Loopback(d.port)); err != nil {
 			return err
 		}
 		if err = expectStatus(conn, host, want); err != nil {
@@ -139,7 +139,7 @@ func TestRemovedFiltersAndDrainingConnections(t *testing.T) {
 			}
 			c.ecpctl(0, "", "secrets", "put", secret[0], "--from-file", secret[1]+"="+path)
 		}
-		c.ecpctl(0, "", "endpoints", "put", "web", local.Loopback(startUpstream(t, "web")))
+		c.ecpctl(0, "", "endpoints", "put", "web", launch.Loopback(startUpstream(t, "web")))
 		protected := protectedSites(ports[1])
 		var open []string
 		for document := range strings.SplitSeq(protected, "---\n") {

@@ -22,9 +22,10 @@ import (
 	"google.golang.org/grpc/resolver"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // bin is the folder with the binaries under test.
@@ -42,8 +43,8 @@ func TestMain(m *testing.M) {
 type cluster struct {
 	t        testing.TB
 	dir      string
-	options  []local.NodeOptions
-	nodes    []*local.Node
+	options  []launch.NodeOptions
+	nodes    []*launch.Node
 	urls     []string // of the nodes' APIs, through the proxy that checked starts
 	database string
 	// drainSeconds, if set, is the drain time of the Envoys that launch starts.
@@ -67,16 +68,16 @@ func newCluster(t testing.TB, nodes int, database string, args ...string) *clust
 	var join []string
 	for i := range nodes {
 		p := ports[5*i : 5*i+5]
-		c.options = append(c.options, local.NodeOptions{
+		c.options = append(c.options, launch.NodeOptions{
 			Bin: filepath.Join(bin, "envoy-control-plane"), ID: fmt.Sprintf("node-%d", i),
 			Dir:         filepath.Join(c.dir, fmt.Sprintf("node-%d", i)),
-			Ports:       local.Ports{HTTP: p[0], Metrics: p[1], XDS: p[2], Raft: p[3], Gossip: p[4]},
+			Ports:       launch.Ports{HTTP: p[0], Metrics: p[1], XDS: p[2], Raft: p[3], Gossip: p[4]},
 			DatabaseURL: database, Args: args,
 		})
 		c.urls = append(c.urls, checked(t, "http://127.0.0.1:"+strconv.Itoa(p[0])))
 		join = append(join, "127.0.0.1:"+strconv.Itoa(p[4]))
 	}
-	c.nodes = make([]*local.Node, nodes)
+	c.nodes = make([]*launch.Node, nodes)
 	for i := range c.options {
 		if nodes > 1 {
 			c.options[i].Join, c.options[i].Expect = join, nodes
@@ -97,7 +98,7 @@ func (c *cluster) start() {
 				continue
 			}
 		}
-		node, err := local.StartNode(o)
+		node, err := launch.StartNode(o)
 		if err != nil {
 			c.t.Fatal(err)
 		}
@@ -212,14 +213,14 @@ func (c *cluster) proven(fleet string) {
 }
 
 // startEnvoy starts an Envoy that can connect to any node.
-func (c *cluster) startEnvoy(o bootstrap.Options) *local.Envoy {
+func (c *cluster) startEnvoy(o bootstrap.Options) *launch.Envoy {
 	c.t.Helper()
 	return c.launch(c.t, "", o, nil)
 }
 
 // stopEnvoy stops an Envoy at the end of the test. If the test has failed, it prints the
 // Envoy's log.
-func stopEnvoy(t testing.TB, envoy *local.Envoy, name string) {
+func stopEnvoy(t testing.TB, envoy *launch.Envoy, name string) {
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), testkit.Patience)
 		defer cancel()
@@ -234,7 +235,7 @@ func stopEnvoy(t testing.TB, envoy *local.Envoy, name string) {
 // startUpstream starts an upstream server with a name and returns its port.
 func startUpstream(t testing.TB, name string) int {
 	t.Helper()
-	u, err := local.StartUpstream("127.0.0.1:0", local.UpstreamHandler(name))
+	u, err := launch.StartUpstream("127.0.0.1:0", launch.UpstreamHandler(name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -251,7 +252,7 @@ func startUpstream(t testing.TB, name string) int {
 // freePorts returns ports that no process uses at the moment.
 func freePorts(t testing.TB, n int) []int {
 	t.Helper()
-	ports, err := local.FreePorts(n)
+	ports, err := launch.FreePorts(n)
 	if err != nil {
 		t.Fatal(err)
 	}

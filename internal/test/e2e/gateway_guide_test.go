@@ -16,8 +16,9 @@ import (
 	"google.golang.org/grpc/health"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const (
@@ -68,7 +69,7 @@ func TestPrintedCommandsOfGatewayGuide(t *testing.T) {
 	if out, err := s.shell("curl -sS --cacert server.pem https://localhost:10492/"); err == nil {
 		t.Errorf("a client without a certificate got a response: %s", out)
 	}
-	envoy, err := local.FindEnvoy()
+	envoy, err := launch.FindEnvoy()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,10 +16,11 @@ import (
 	"github.com/chromedp/cdproto/fetch"
 	"github.com/chromedp/chromedp"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // giteaConfig turns off everything that would contact another host.
@@ -126,7 +127,7 @@ func startGitea(t *testing.T) string {
 		t.Fatal(err)
 	}
 	dir, port := t.TempDir(), freePorts(t, 1)[0]
-	config, address := filepath.Join(dir, "app.ini"), local.Loopback(port)
+	config, address := filepath.Join(dir, "app.ini"), launch.Loopback(port)
 	if err := os.WriteFile(config, fmt.Appendf(nil, giteaConfig, port), 0o600); err != nil {
 		t.Fatal(err)
 	}

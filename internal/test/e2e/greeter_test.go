@@ -14,8 +14,9 @@ import (
 
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestGRPCApplications: applications with grpc-go and with Python's grpcio follow a change of their routes, reject what they
@@ -92,7 +93,7 @@ func TestGRPCApplications(t *testing.T) {
 // startPythonGreeter starts the greeter of the examples and returns its address.
 func startPythonGreeter(t *testing.T) string {
 	t.Helper()
-	address := local.Loopback(freePorts(t, 1)[0])
+	address := launch.Loopback(freePorts(t, 1)[0])
 	runGreeter(t, t.TempDir(), "serve", address)
 	testkit.Eventually(t, "the greeter listens", func() error {
 		conn, err := net.Dial("tcp", address)
@@ -105,7 +106,7 @@ func startPythonGreeter(t *testing.T) string {
 }
 
 // runGreeter runs the program of the examples in a folder.
-func runGreeter(t *testing.T, dir string, args ...string) *local.Process {
+func runGreeter(t *testing.T, dir string, args ...string) *launch.Process {
 	t.Helper()
 	libraries, err := local.Make(t.Context(), "grpcio")
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/xds"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // mesh is the fleet "mesh" on one node, with a stable revision that routes to one backend, and an

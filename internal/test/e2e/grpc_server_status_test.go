@@ -11,8 +11,9 @@ import (
 
 	"google.golang.org/grpc/xds"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // serverCase is a change to the documents of serverListener, in which PORT is the server's port.
@@ -67,7 +68,7 @@ func checkServers(t *testing.T, start func(t *testing.T, address, bootstrap stri
 	for fleet, test := range cases {
 		t.Run(fleet, func(t *testing.T) {
 			c := c.in(t)
-			address := local.Loopback(freePorts(t, 1)[0])
+			address := launch.Loopback(freePorts(t, 1)[0])
 			withPort := strings.NewReplacer("PORT", portOf(address)).Replace
 			documents := strings.Replace(serverListener(address), withPort(test.old), withPort(test.replacement), 1)
 			c.ecpctl(0, documents, "apply", "-f", "-", "--fleet", fleet)

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // onDemand returns a listener with the on-demand filter, and its route configuration.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // uncountedEnvoy has two listeners whose virtual hosts have the same name and domain, with inline
@@ -79,7 +79,7 @@ func TestImportedFleetRollsBack(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: text, Dir: t.TempDir()})
+			envoy, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bootstrap: text, Dir: t.TempDir()})
 			if err != nil {
 				t.Fatal(err)
 			}

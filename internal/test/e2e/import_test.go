@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // oldFiles are files that an Envoy of today does not take, and what import says about them.
@@ -116,7 +116,7 @@ stats_sinks:
 	if err != nil {
 		t.Fatal(err)
 	}
-	envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: text, Dir: t.TempDir()})
+	envoy, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bootstrap: text, Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}

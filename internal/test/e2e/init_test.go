@@ -17,9 +17,8 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/local/launch"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // joinedNode is a machine that is set up with init or join, and --dir.
@@ -106,7 +105,7 @@ func (n *joinedNode) kill() {
 // certificate returns the key ID of the CA behind the node's certificate, and the certificate's serial number.
 func (n *joinedNode) certificate() (issuer, serial string) {
 	n.t.Helper()
-	conn, err := tls.Dial("tcp", local.Loopback(n.ports[0]), &tls.Config{InsecureSkipVerify: true})
+	conn, err := tls.Dial("tcp", launch.Loopback(n.ports[0]), &tls.Config{InsecureSkipVerify: true})
 	n.must("", err)
 	defer conn.Close()
 	leaf := conn.ConnectionState().PeerCertificates[0]

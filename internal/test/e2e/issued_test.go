@@ -18,9 +18,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // siteYAML is a site with HTTP and HTTPS. Its certificate is the secret "shop".
@@ -89,7 +90,7 @@ func TestIssuedCertificates(t *testing.T) {
 		c.startEnvoy(bootstrap.Options{Proxy: proxy, Fleet: "edge"})
 	}
 	served := func() (*x509.Certificate, error) {
-		conn, err := tls.DialWithDialer(&net.Dialer{Timeout: testkit.Patience}, "tcp", local.Loopback(ports[1]), &tls.Config{InsecureSkipVerify: true, ServerName: "shop.example.com"})
+		conn, err := tls.DialWithDialer(&net.Dialer{Timeout: testkit.Patience}, "tcp", launch.Loopback(ports[1]), &tls.Config{InsecureSkipVerify: true, ServerName: "shop.example.com"})
 		if err != nil {
 			return nil, err
 		}

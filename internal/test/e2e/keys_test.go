@@ -27,12 +27,12 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/local/launch"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/pki"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 var keyFileNames = []string{"nodes.crt", "nodes.key", "proxies.crt", "proxies.key", "jwt-secret", "gossip-key", "secrets-key"}
@@ -119,7 +119,7 @@ func oldCredentials(old, n *joinedNode, token string) map[string]error {
 		n.must("", err)
 		pair, err := tls.X509KeyPair(issued.Certificate, issued.Key)
 		n.must("", err)
-		conn, err := tls.Dial("tcp", local.Loopback(port), &tls.Config{
+		conn, err := tls.Dial("tcp", launch.Loopback(port), &tls.Config{
 			InsecureSkipVerify: true, NextProtos: []string{"h2"},
 			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil },
 		})
@@ -144,8 +144,8 @@ func oldCredentials(old, n *joinedNode, token string) map[string]error {
 	list, err := memberlist.Create(settings)
 	n.must("", err)
 	defer func() { _ = list.Shutdown() }()
-	_, gossip := list.Join([]string{local.Loopback(n.ports[4])})
-	_, api := runProgram(n.t, []string{token, "ECP_CA=" + filepath.Join(n.dir, "nodes.crt")}, "ecpctl", "whoami", "--server", "https://"+local.Loopback(n.ports[0]))
+	_, gossip := list.Join([]string{launch.Loopback(n.ports[4])})
+	_, api := runProgram(n.t, []string{token, "ECP_CA=" + filepath.Join(n.dir, "nodes.crt")}, "ecpctl", "whoami", "--server", "https://"+launch.Loopback(n.ports[0]))
 	return map[string]error{
 		"gossip key": gossip, "API token": api,
 		"node certificate":  handshake(pki.Nodes, spiffe.Name{Node: "cp-9"}, n.ports[3]),
@@ -161,7 +161,7 @@ func redeemOldInvitation(old, n *joinedNode) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	n.must("", err)
 	client, err := agentapi.NewClient(agentapi.Config{
-		Key: key, Addresses: []string{local.Loopback(n.ports[2])},
+		Key: key, Addresses: []string{launch.Loopback(n.ports[2])},
 		Cluster: agentapi.Cluster{TrustDomain: token.TrustDomain, CA: n.read("nodes.crt")},
 	})
 	n.must("", err)
@@ -216,13 +216,13 @@ func TestKeyRotation(t *testing.T) {
 	must(c.ecpctl("create", "fleet", "manual"))
 	bootstrap := func() {
 		must(c.ecpctl("bootstrap", "manual-1", "--fleet", "manual", "--pki", first.dir, "--out", filepath.Join(files, "manual"),
-			"--xds", local.Loopback(first.ports[2])))
+			"--xds", launch.Loopback(first.ports[2])))
 	}
 	bootstrap()
 	start("envoy", pinnedEnvoyScript(t), "-c", filepath.Join(files, "manual", "bootstrap.yaml"), "--disable-hot-restart")
 
 	served := func() (*x509.Certificate, error) {
-		resp, err := shopClient(false, false).Get("https://" + local.Loopback(ports[1]))
+		resp, err := shopClient(false, false).Get("https://" + launch.Loopback(ports[1]))
 		if err != nil {
 			return nil, err
 		}

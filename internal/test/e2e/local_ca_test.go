@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestLocalCA serves internal names to curl, which trusts only the downloaded root, on a node that

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/test/local"
 	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
@@ -38,7 +38,7 @@ const keycloakRealm = `{
 func TestKeycloak(t *testing.T) {
 	short.Soak(t)
 	port := freePorts(t, 1)[0]
-	base := "http://" + local.Loopback(port)
+	base := "http://" + launch.Loopback(port)
 	clusters, realms := map[string]*sso{}, map[string]string{}
 	for _, name := range []string{"id-token", "userinfo"} {
 		s := newSSO(t, base+"/realms/"+name)
@@ -81,7 +81,7 @@ func startKeycloak(t *testing.T, port int, realms map[string]string) {
 	}
 	t.Cleanup(keycloak.Kill)
 	// Its first start can exceed testkit.Patience on a busy machine.
-	if err := keycloak.WaitUntil(t.Context(), local.Answers("http://"+local.Loopback(port)+"/realms/master")); err != nil {
+	if err := keycloak.WaitUntil(t.Context(), local.Answers("http://"+launch.Loopback(port)+"/realms/master")); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -23,8 +23,9 @@ import (
 	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // sso is a cluster behind a round-robin load balancer, with a real OIDC provider.
@@ -38,7 +39,7 @@ type sso struct {
 }
 
 // TestSingleSignOn signs in to the console and ecpctl in a real browser. Consecutive requests go to
-// different nodes. The provider is described in deploy/local/oidc/provider.js.
+// different nodes. The provider is described in internal/tools/oidc/provider.js.
 func TestSingleSignOn(t *testing.T) {
 	t.Parallel()
 	s := startSSO(t)
@@ -86,7 +87,7 @@ func newSSO(t *testing.T, issuer string) *sso {
 		if r.Method == http.MethodPost && strings.Contains(r.URL.Path, "/log") {
 			turn = &logins
 		}
-		r.URL.Scheme, r.URL.Host = "http", local.Loopback(s.options[turn.Add(1)%2].Ports.HTTP)
+		r.URL.Scheme, r.URL.Host = "http", launch.Loopback(s.options[turn.Add(1)%2].Ports.HTTP)
 	}})
 	t.Cleanup(front.Close)
 	s.front = front.URL
@@ -104,7 +105,7 @@ func startSSO(t *testing.T) *sso {
 		t.Fatal(err)
 	}
 	port := freePorts(t, 1)[0]
-	s := newSSO(t, "http://"+local.Loopback(port))
+	s := newSSO(t, "http://"+launch.Loopback(port))
 	provider, err := local.StartProgram(t.Context(), local.ProgramOptions{
 		Path: paths[0], Args: []string{paths[1], strconv.Itoa(port), s.redirect, s.front + "/login/callback"},
 		Dir: t.TempDir(), Ready: local.Answers(s.issuer + "/test?mode=down"),

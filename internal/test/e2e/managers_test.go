@@ -19,10 +19,10 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // inlineSites is the number of a fleet's first HTTPS sites, whose managers are not discovered.
@@ -114,7 +114,7 @@ spec:
 
 func (f siteFleet) dial(site int) (*tls.Conn, error) {
 	config := &tls.Config{ServerName: fmt.Sprintf("s%02d.test", site), InsecureSkipVerify: true}
-	return tls.DialWithDialer(&net.Dialer{Timeout: testkit.Patience}, "tcp", local.Loopback(f.port), config)
+	return tls.DialWithDialer(&net.Dialer{Timeout: testkit.Patience}, "tcp", launch.Loopback(f.port), config)
 }
 
 // ask sends a request with a method that Envoy does not know. It fails if the connection is draining.
@@ -224,7 +224,7 @@ type managersTest struct {
 
 	t       *testing.T
 	name    string
-	envoy   *local.Envoy
+	envoy   *launch.Envoy
 	detour  *detour
 	breaker *breaker
 }

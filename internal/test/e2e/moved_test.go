@@ -18,8 +18,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // A file that an Envoy takes, to be imported. These stand for others: 10000 for the port of the listener, 10001 for that of
@@ -140,12 +140,12 @@ func TestMovedEnvoys(t *testing.T) {
 			}
 			other.ecpctl(0, "", "endpoints", "put", "web", "127.0.0.1:"+strconv.Itoa(upstream))
 
-			start := func(file string) *local.Envoy {
+			start := func(file string) *launch.Envoy {
 				text, err := os.ReadFile(file)
 				if err != nil {
 					t.Fatal(err)
 				}
-				envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: text, Dir: t.TempDir()})
+				envoy, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bootstrap: text, Dir: t.TempDir()})
 				if err != nil {
 					t.Fatal(err)
 				}

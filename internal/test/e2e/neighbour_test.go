@@ -23,8 +23,8 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // memoryLimit is the memory of a node in the second row of the sizing guide.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestOneMachineGrows takes one machine to three nodes and then kills the first, under traffic.
@@ -23,7 +23,7 @@ func TestOneMachineGrows(t *testing.T) {
 	}
 	hosts := debianHosts(t, "cp-0", "cp-1", "cp-2")
 	first, second := hosts[0], hosts[1]
-	upstream, err := local.StartUpstream("10.0.0.5:8080", local.UpstreamHandler("shop"))
+	upstream, err := launch.StartUpstream("10.0.0.5:8080", launch.UpstreamHandler("shop"))
 	if err != nil {
 		t.Fatal(err)
 	}

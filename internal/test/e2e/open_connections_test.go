@@ -21,10 +21,10 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // visitedFleet has a site "shop" and a wildcard site, whose Envoy has its default drain settings.

@@ -19,10 +19,10 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // outage is a fleet of real Envoys that share one port, and a stream of requests through them.
@@ -38,10 +38,10 @@ type outage struct {
 type supervised struct {
 	id  string
 	mu  sync.Mutex
-	now *local.Envoy
+	now *launch.Envoy
 }
 
-func (s *supervised) envoy() *local.Envoy {
+func (s *supervised) envoy() *launch.Envoy {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.now
@@ -58,15 +58,15 @@ func (o *outage) supervise(id, bin string) *supervised {
 	if err != nil {
 		o.t.Fatal(err)
 	}
-	return o.superviseWith(id, local.EnvoyOptions{Bin: bin, Bootstrap: text, Dir: o.t.TempDir()})
+	return o.superviseWith(id, launch.EnvoyOptions{Bin: bin, Bootstrap: text, Dir: o.t.TempDir()})
 }
 
 // superviseWith is like supervise for any bootstrap.
-func (o *outage) superviseWith(id string, options local.EnvoyOptions) *supervised {
+func (o *outage) superviseWith(id string, options launch.EnvoyOptions) *supervised {
 	o.t.Helper()
 	s := &supervised{id: id}
 	var err error
-	if s.now, err = local.StartEnvoy(o.t.Context(), options); err != nil {
+	if s.now, err = launch.StartEnvoy(o.t.Context(), options); err != nil {
 		o.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -80,7 +80,7 @@ func (o *outage) superviseWith(id string, options local.EnvoyOptions) *supervise
 				return
 			case <-s.envoy().Done():
 			}
-			again, err := local.StartEnvoy(ctx, options)
+			again, err := launch.StartEnvoy(ctx, options)
 			if err != nil {
 				return // the test has ended
 			}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
 )
 
 // TestSwappedPorts: Envoy refuses two listeners that swap their ports, and takes them if they have new names, as the warning

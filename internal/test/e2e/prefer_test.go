@@ -21,10 +21,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // zoneBackend responds with the name of its zone, whose first two letters are the region.
@@ -38,7 +38,7 @@ type zoneBackend struct {
 
 func (b *zoneBackend) start(t testing.TB) {
 	t.Helper()
-	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", local.Loopback(b.port))
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", launch.Loopback(b.port))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +103,7 @@ func (z *zones) expose(fleet, host string, args ...string) {
 }
 
 func (z *zones) send(method, from, host, path string) (int, string, error) {
-	req, err := http.NewRequestWithContext(z.t.Context(), method, "http://"+local.Loopback(z.ports[from])+path, http.NoBody)
+	req, err := http.NewRequestWithContext(z.t.Context(), method, "http://"+launch.Loopback(z.ports[from])+path, http.NoBody)
 	if err != nil {
 		return 0, "", err
 	}
@@ -288,7 +288,7 @@ func TestGRPCPrefersLocalitiesWithAWeight(t *testing.T) {
 
 	options := c.ecpctl(0, "", "bootstrap", "app", "--fleet", "mesh", "--grpc", "--region", "eu", "--zone", "eu-1")
 	conn := dialXDS(t, names.target, []byte(options))
-	near := local.Loopback(ports["near"])
+	near := launch.Loopback(ports["near"])
 	testkit.Eventually(t, "the nearest locality with a weight gets a call", func() error { return greets(conn, near) })
 	for range 20 {
 		if err := greets(conn, near); err != nil {
@@ -318,7 +318,7 @@ func droppingPort(t *testing.T) int {
 	if err := errors.Join(syscall.Bind(socket, address), syscall.Listen(socket, 0)); err != nil {
 		t.Fatal(err)
 	}
-	queued, err := new(net.Dialer).DialContext(t.Context(), "tcp", local.Loopback(port))
+	queued, err := new(net.Dialer).DialContext(t.Context(), "tcp", launch.Loopback(port))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,9 +21,10 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/namespace"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestPrintedCommands runs every command in the documents and help texts, in a shell, against a cluster of
@@ -383,11 +384,11 @@ func newReader(t *testing.T, nodes, tools string) *reader {
 	r.dev = runDevAt(t, 0, dev, "--nodes", "5", "--envoys", "2")
 	r.cluster = &cluster{t: t}
 	for i := range 5 {
-		n := &local.Node{ID: fmt.Sprintf("node-%d", i), Host: "127.0.0.1", Ports: local.PortsAt(i)}
+		n := &launch.Node{ID: fmt.Sprintf("node-%d", i), Host: "127.0.0.1", Ports: launch.PortsAt(i)}
 		r.nodes, r.urls = append(r.nodes, n), append(r.urls, n.URL())
 	}
 	r.database = regexp.MustCompile(`postgres://\S+`).FindString(r.dev.said.String())
-	envoy, err := local.FindEnvoy()
+	envoy, err := launch.FindEnvoy()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -422,9 +423,9 @@ func newReader(t *testing.T, nodes, tools string) *reader {
 func (r *reader) stoppedNode() {
 	r.t.Helper()
 	p := freePorts(r.t, 5)
-	n, err := local.StartNode(local.NodeOptions{
+	n, err := launch.StartNode(launch.NodeOptions{
 		Bin: filepath.Join(r.nodesBin, "envoy-control-plane"), ID: "node-0", Dir: filepath.Join(r.dir, "stopped"),
-		Ports: local.Ports{HTTP: p[0], Metrics: p[1], XDS: p[2], Raft: p[3], Gossip: p[4]},
+		Ports: launch.Ports{HTTP: p[0], Metrics: p[1], XDS: p[2], Raft: p[3], Gossip: p[4]},
 	})
 	if err != nil {
 		r.t.Fatal(err)

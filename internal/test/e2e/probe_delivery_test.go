@@ -10,15 +10,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // The node that is asked, the one with the proxy's stream and the one with its log may all differ.
 func TestProbeThroughEveryNode(t *testing.T) {
 	t.Parallel()
-	s := &visitedSite{startCluster(t, 3, ""), freePorts(t, 1)[0], local.Loopback(startUpstream(t, "app"))}
+	s := &visitedSite{startCluster(t, 3, ""), freePorts(t, 1)[0], launch.Loopback(startUpstream(t, "app"))}
 	s.ecpctl(0, "", "create", "fleet", "edge")
 	s.ecpctl(0, "", "expose", "app.localhost", s.backend, "--no-tls", "--bind", "127.0.0.1", "--http-port", strconv.Itoa(s.port))
 	s.startEnvoy(bootstrap.Options{Proxy: "edge-0", Fleet: "edge"})

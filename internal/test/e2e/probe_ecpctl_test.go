@@ -18,10 +18,10 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/pty"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const (
@@ -58,7 +58,7 @@ func decline(t testing.TB, cmd *exec.Cmd) string {
 // startProbedSite returns a site behind one Envoy that sends no metrics, so only a probe can protect it.
 func startProbedSite(t *testing.T, nodeArgs ...string) *visitedSite {
 	t.Helper()
-	s := &visitedSite{startCluster(t, 1, "", nodeArgs...), freePorts(t, 1)[0], local.Loopback(startUpstream(t, "old"))}
+	s := &visitedSite{startCluster(t, 1, "", nodeArgs...), freePorts(t, 1)[0], launch.Loopback(startUpstream(t, "old"))}
 	put(t, s.urls[0]+"/api/v1/tenants/default/fleets/edge", `{"settings": {"strategy": {"steps": [{"percent": 100}], "bake": "1s"}}}`)
 	s.ecpctl(0, "", "expose", "app.localhost", s.backend, "--no-tls", "--bind", "127.0.0.1", "--http-port", strconv.Itoa(s.port))
 	s.startEnvoy(bootstrap.Options{Proxy: "edge-0", Fleet: "edge"})
@@ -169,7 +169,7 @@ func TestEcpctlProbesBackends(t *testing.T) {
 func (s *visitedSite) moveToLateBackend() {
 	t := s.t
 	t.Helper()
-	late := local.Loopback(freePorts(t, 1)[0])
+	late := launch.Loopback(freePorts(t, 1)[0])
 	cmd := s.shell("ecpctl expose app.localhost " + late + " --no-tls --wait=healthy 2>&1")
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {
@@ -184,7 +184,7 @@ func (s *visitedSite) moveToLateBackend() {
 		if !strings.HasPrefix(lines.Text(), "waiting up to") {
 			continue
 		}
-		upstream, err := local.StartUpstream(late, local.UpstreamHandler("late"))
+		upstream, err := launch.StartUpstream(late, launch.UpstreamHandler("late"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -16,9 +16,8 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/local/launch"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // lostQuorum is a cluster of three nodes, set up with init and join, and a site on an enrolled Envoy.
@@ -63,7 +62,7 @@ func newLostQuorum(t *testing.T) *lostQuorum {
 
 // ecpctl runs a command against one node.
 func (c *lostQuorum) ecpctl(n *joinedNode, args ...string) (string, error) {
-	return runProgram(c.t, c.env, "ecpctl", append(args, "--server", "https://"+local.Loopback(n.ports[0]))...)
+	return runProgram(c.t, c.env, "ecpctl", append(args, "--server", "https://"+launch.Loopback(n.ports[0]))...)
 }
 
 func (c *lostQuorum) reader(n *joinedNode) clusterReader {
@@ -85,13 +84,13 @@ func (c *lostQuorum) awaitVoters(n *joinedNode, want int) {
 // expose points the site at a new upstream, and waits until Envoy uses it.
 func (c *lostQuorum) expose(n *joinedNode, upstream string) {
 	c.t.Helper()
-	n.must(c.ecpctl(n, "expose", "app.localhost", local.Loopback(startUpstream(c.t, upstream)),
+	n.must(c.ecpctl(n, "expose", "app.localhost", launch.Loopback(startUpstream(c.t, upstream)),
 		"--fleet", "edge", "--no-tls", "--bind", "127.0.0.1", "--http-port", fmt.Sprint(c.sitePort)))
 	testkit.Eventually(c.t, "Envoy uses the upstream "+upstream, func() error { return c.serves(upstream) })
 }
 
 func (c *lostQuorum) serves(upstream string) error {
-	req, err := http.NewRequest(http.MethodGet, "http://"+local.Loopback(c.sitePort), http.NoBody)
+	req, err := http.NewRequest(http.MethodGet, "http://"+launch.Loopback(c.sitePort), http.NoBody)
 	if err != nil {
 		return err
 	}
@@ -108,7 +107,7 @@ func (c *lostQuorum) loseAndRecover() {
 	}
 	c.survivor.kill()
 	c.survivor.must(runProgram(c.t, nil, "envoy-control-plane", "recover", "--yes",
-		"--data-dir", filepath.Join(c.survivor.dir, "data"), "--voters", "cp-0="+local.Loopback(c.survivor.ports[3])))
+		"--data-dir", filepath.Join(c.survivor.dir, "data"), "--voters", "cp-0="+launch.Loopback(c.survivor.ports[3])))
 }
 
 // awaitFence waits until a node is fenced, and returns the two commands that it prints.
@@ -122,7 +121,7 @@ func (c *lostQuorum) awaitFence(n *joinedNode) (join, resume string) {
 			return err
 		}
 		for _, node := range status.Nodes {
-			if found := commands.FindStringSubmatch(node.Reason); found != nil && node.Address == local.Loopback(n.ports[3]) {
+			if found := commands.FindStringSubmatch(node.Reason); found != nil && node.Address == launch.Loopback(n.ports[3]) {
 				join, resume = found[1], found[2]
 				return nil
 			}
@@ -130,7 +129,7 @@ func (c *lostQuorum) awaitFence(n *joinedNode) (join, resume string) {
 		return errors.New(out)
 	})
 	testkit.Until(c.t, "the xDS port is closed", func() bool {
-		conn, err := net.Dial("tcp", local.Loopback(n.ports[2]))
+		conn, err := net.Dial("tcp", launch.Loopback(n.ports[2]))
 		if err == nil {
 			conn.Close()
 		}

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/released"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/released"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestReleasedBootstraps: an Envoy whose bootstrap a released version has printed gets its configuration.
@@ -23,7 +23,7 @@ func TestReleasedBootstraps(t *testing.T) {
 	c.ecpctl(0, fleetYAML(t, ports[0], startUpstream(t, "up"))+emptyGateway(ports[1]), "apply", "-f", "-", "--fleet", "edge")
 	for name, text := range releasedBootstraps(t, c.options[0].Ports.XDS, "delta", "sotw", "services", "metrics", "live-metrics") {
 		t.Run(name, func(t *testing.T) {
-			envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: []byte(text), Dir: t.TempDir()})
+			envoy, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bootstrap: []byte(text), Dir: t.TempDir()})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -48,7 +48,7 @@ spec: {gatewayClassName: any, listeners: [{name: http, protocol: HTTP, port: %d}
 `, port)
 }
 
-func adminSays(envoy *local.Envoy, path, want string) error {
+func adminSays(envoy *launch.Envoy, path, want string) error {
 	req, err := http.NewRequest(http.MethodGet, "http://"+envoy.Admin+path, http.NoBody)
 	if err != nil {
 		return err
@@ -59,13 +59,13 @@ func adminSays(envoy *local.Envoy, path, want string) error {
 	return nil
 }
 
-// releasedBootstraps returns all bootstraps in files of deploy/released/bootstraps, for proxies with names of their own,
+// releasedBootstraps returns all bootstraps in files of internal/test/released/bootstraps, for proxies with names of their own,
 // which connect to a port on this machine.
 func releasedBootstraps(t *testing.T, port int, files ...string) map[string]string {
 	t.Helper()
 	found := map[string]string{}
 	for _, file := range files {
-		text, err := os.ReadFile(filepath.Join("../../../deploy", "released", "bootstraps", file+".yaml"))
+		text, err := os.ReadFile(filepath.Join("../released/bootstraps", file+".yaml"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // startCertifiedFleet is like startSharedFleet with a long bake time, but the proxies use mTLS.
@@ -32,7 +32,7 @@ func startCertifiedFleet(t *testing.T, proxies int) *sharedFleet {
 		if err != nil {
 			t.Fatal(err)
 		}
-		f.proxies = append(f.proxies, supervisor.superviseWith(id, local.EnvoyOptions{Bootstrap: text, Dir: dir}))
+		f.proxies = append(f.proxies, supervisor.superviseWith(id, launch.EnvoyOptions{Bootstrap: text, Dir: dir}))
 	}
 	f.awaitRoutes(sharedSite, proxies)
 	f.proven("edge")

@@ -12,9 +12,9 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestWhatCountsAsARestart: a change that makes Envoy crash is taken back, also when Envoy comes back at
@@ -32,7 +32,7 @@ func TestWhatCountsAsARestart(t *testing.T) {
 	apply(fleetYAML(t, listener, upstream))
 
 	var launchedAt time.Time
-	launch := func(at, base, epoch int) *local.Envoy {
+	launch := func(at, base, epoch int) *launch.Envoy {
 		launchedAt = time.Now()
 		xds := []string{c.nodes[0].XDS(), c.nodes[1].XDS()}
 		if at == 1 {
@@ -42,7 +42,7 @@ func TestWhatCountsAsARestart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: text, Dir: t.TempDir(), BaseID: os.Getpid() + base, Epoch: epoch})
+		envoy, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bootstrap: text, Dir: t.TempDir(), BaseID: os.Getpid() + base, Epoch: epoch})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -96,7 +96,7 @@ type: STATIC
 `)
 	synced(1)
 
-	others := []*local.Envoy{launch(0, 0, 1)} // a hot restart: the first process ends by itself
+	others := []*launch.Envoy{launch(0, 0, 1)} // a hot restart: the first process ends by itself
 	<-running.Done()
 	synced(1)
 	others = append(others, launch(1, 0, 2))

@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestRevocationsHoldOnOutdatedNodes changes access while one node cannot hear of it. When that node
@@ -92,7 +92,7 @@ func TestRevocationsHoldOnOutdatedNodes(t *testing.T) {
 }
 
 // whileSuspended runs a function while a node's process is stopped.
-func whileSuspended(t *testing.T, node *local.Node, run func()) {
+func whileSuspended(t *testing.T, node *launch.Node, run func()) {
 	t.Helper()
 	if err := node.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
@@ -106,7 +106,7 @@ func whileSuspended(t *testing.T, node *local.Node, run func()) {
 }
 
 // revokedNotices returns how often an Envoy has logged that its certificate is revoked.
-func revokedNotices(t *testing.T, envoy *local.Envoy) int {
+func revokedNotices(t *testing.T, envoy *launch.Envoy) int {
 	t.Helper()
 	log, err := os.ReadFile(envoy.LogFile())
 	if err != nil {
@@ -116,7 +116,7 @@ func revokedNotices(t *testing.T, envoy *local.Envoy) int {
 }
 
 // awaitRevokedNotice waits until revokedNotices exceeds an earlier count.
-func awaitRevokedNotice(t *testing.T, envoy *local.Envoy, earlier int) {
+func awaitRevokedNotice(t *testing.T, envoy *launch.Envoy, earlier int) {
 	t.Helper()
 	testkit.Until(t, "the node rejects the Envoy", func() bool { return revokedNotices(t, envoy) > earlier })
 }

@@ -13,10 +13,10 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // crashing is a listener that aborts Envoy if a file contains a text. Envoy runs the script on its main
@@ -52,7 +52,7 @@ type edgeFleet struct {
 
 	api     *client.Client
 	port    int
-	proxies []*local.Envoy
+	proxies []*launch.Envoy
 	changes int
 	// services makes the proxies use one stream per resource type.
 	services bool
@@ -81,7 +81,7 @@ func (f *edgeFleet) startProxies(binaries []string) {
 	}
 }
 
-func (f *edgeFleet) startProxy(i int, binary string) *local.Envoy {
+func (f *edgeFleet) startProxy(i int, binary string) *launch.Envoy {
 	labels := map[string]string{"canary": fmt.Sprint(i == 0)}
 	return f.launch(f.t, binary, bootstrap.Options{Proxy: fmt.Sprint("p", i), Fleet: "edge", Labels: labels, Services: f.services}, nil)
 }

@@ -8,8 +8,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/internal/releases"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // TestFleetsOfSecretsOnOlderNodes: nodes of released versions make a secret one for all fleets unless a request names
@@ -18,7 +19,7 @@ func TestFleetsOfSecretsOnOlderNodes(t *testing.T) {
 	t.Parallel()
 	c := local.TestCluster(t, local.ClusterOptions{
 		Bin: filepath.Join(releasedBin(t, releases.Baseline), "envoy-control-plane"), Nodes: 1, Dir: t.TempDir(),
-		Each: func(_ int, o *local.NodeOptions) { o.Args = append(o.Args, "--secrets-key-file", secretsKey(t)) },
+		Each: func(_ int, o *launch.NodeOptions) { o.Args = append(o.Args, "--secrets-key-file", secretsKey(t)) },
 	})
 	for _, step := range []struct{ args, fleets []string }{
 		{nil, nil},

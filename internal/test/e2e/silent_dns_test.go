@@ -15,8 +15,8 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const rawDNSCluster = `
@@ -57,7 +57,7 @@ func TestSilentDNS(t *testing.T) {
 		t.Fatal(err)
 	}
 	backend := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })
-	if _, err := local.StartUpstream("127.0.0.1:8000", backend); err != nil {
+	if _, err := launch.StartUpstream("127.0.0.1:8000", backend); err != nil {
 		t.Fatal(err)
 	}
 	ports := map[string]int{"edge": 8001, "newest": 8002, "oldest": 8003}
@@ -72,7 +72,7 @@ func TestSilentDNS(t *testing.T) {
 		args := []string{"bootstrap", fleet, "--fleet", fleet, "--pki", m.nodeDir, "--out", dir}
 		m.ecpctl("", append(args, flags...)...)
 		text := readText(t, filepath.Join(dir, "bootstrap.yaml"))
-		e, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bin: envoy, Bootstrap: []byte(text), Dir: t.TempDir()})
+		e, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bin: envoy, Bootstrap: []byte(text), Dir: t.TempDir()})
 		if err != nil {
 			t.Fatal(err)
 		}

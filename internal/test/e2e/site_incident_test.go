@@ -19,9 +19,9 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const incidentListener = `---
@@ -105,7 +105,7 @@ func TestOutagesThatProbesMiss(t *testing.T) {
 		}
 	})
 	serve := func(port int) *httptest.Server {
-		server := &httptest.Server{Listener: occupy(t, local.Loopback(port)), Config: &http.Server{Handler: application}}
+		server := &httptest.Server{Listener: occupy(t, launch.Loopback(port)), Config: &http.Server{Handler: application}}
 		server.Start()
 		t.Cleanup(server.Close)
 		return server
@@ -113,11 +113,11 @@ func TestOutagesThatProbesMiss(t *testing.T) {
 	serve(workingPort)
 	mortal := serve(mortalPort)
 	for _, name := range []string{"database", "jwt", "scanned", "slow"} {
-		o.expose(name, local.Loopback(workingPort))
+		o.expose(name, launch.Loopback(workingPort))
 	}
-	o.expose("split", local.Loopback(workingPort), "--split", "50%="+local.Loopback(mortalPort))
+	o.expose("split", launch.Loopback(workingPort), "--split", "50%="+launch.Loopback(mortalPort))
 	apply := func(text string) { o.ecpctl(0, text, "apply", "-f", "-", "--fleet", "edge") }
-	apply(fmt.Sprintf(incidentPolicy, local.Loopback(keysPort)))
+	apply(fmt.Sprintf(incidentPolicy, launch.Loopback(keysPort)))
 	deleted := fmt.Sprintf(incidentCluster, "deleted", workingPort)
 	apply(fmt.Sprintf(incidentListener, raw.port) + deleted +
 		fmt.Sprintf(incidentCluster, "raw", mortalPort) + fmt.Sprintf(incidentCluster, "working", workingPort))
@@ -145,7 +145,7 @@ func TestOutagesThatProbesMiss(t *testing.T) {
 			}
 		}
 	})
-	req, _ := http.NewRequestWithContext(impatient, http.MethodGet, "http://"+local.Loopback(o.port), http.NoBody)
+	req, _ := http.NewRequestWithContext(impatient, http.MethodGet, "http://"+launch.Loopback(o.port), http.NoBody)
 	req.Host = "slow.test"
 	_, _, _ = do(req)
 	testkit.Until(t, "the sites have worked", func() bool { return rounds.Load() > 35 })

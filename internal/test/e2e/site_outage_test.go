@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // outages is a fleet with one Envoy, whose sites are named NAME.test.
@@ -37,7 +37,7 @@ func (o outages) expose(name string, args ...string) {
 }
 
 func (o outages) visit(name, path string) int {
-	req, _ := http.NewRequestWithContext(o.t.Context(), http.MethodGet, "http://"+local.Loopback(o.port)+path, http.NoBody)
+	req, _ := http.NewRequestWithContext(o.t.Context(), http.MethodGet, "http://"+launch.Loopback(o.port)+path, http.NoBody)
 	req.Host = name + ".test"
 	status, _, _ := do(req)
 	return status
@@ -97,7 +97,7 @@ func TestOutagesWithoutAChange(t *testing.T) {
 	})
 	server := httptest.NewServer(application)
 	t.Cleanup(server.Close)
-	backend, dead := server.Listener.Addr().String(), local.Loopback(ports[1])
+	backend, dead := server.Listener.Addr().String(), launch.Loopback(ports[1])
 	page := filepath.Join(t.TempDir(), "page.html")
 	if err := os.WriteFile(page, []byte("Back soon"), 0o600); err != nil {
 		t.Fatal(err)
@@ -180,7 +180,7 @@ func TestOutagesWithoutAChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.awaitRow(0, "idle", "^no_data: no proxy is connected: all of the fleet's proxies are gone")
-	defer occupy(t, local.Loopback(o.port)).Close()
+	defer occupy(t, launch.Loopback(o.port)).Close()
 	o.startEnvoy(options)
 	o.awaitRow(0, "idle", "^failing: the only proxy rejects listener .*cannot bind")
 }

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // repair breaks three sites, each with another kind of change, and runs the commands that ecpctl prints.
@@ -34,7 +34,7 @@ func (p *sitesPage) repair(httpsPort int) {
 		})
 	}
 	servesValid := func() bool {
-		conn, err := tls.Dial("tcp", local.Loopback(httpsPort), &tls.Config{ServerName: "blog.example.com", InsecureSkipVerify: true})
+		conn, err := tls.Dial("tcp", launch.Loopback(httpsPort), &tls.Config{ServerName: "blog.example.com", InsecureSkipVerify: true})
 		if err != nil {
 			return false
 		}

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // All nodes are killed, and only one starts again, which has missed the last change. It
@@ -52,7 +52,7 @@ func TestOneNodeIsLeft(t *testing.T) {
 
 	o := c.options[alone]
 	o.Args = append(o.Args, "--stale-after", "1s")
-	node, err := local.StartNode(o)
+	node, err := launch.StartNode(o)
 	if err != nil {
 		t.Fatal(err)
 	}

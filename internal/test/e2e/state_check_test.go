@@ -23,10 +23,9 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	ecpcluster "github.com/org/envoy-control-plane/cluster"
 	"github.com/org/envoy-control-plane/cluster/store"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
 
@@ -46,7 +45,7 @@ func (c *cluster) watchStates() (agree func()) {
 	var readers []clusterReader
 	for _, o := range c.options {
 		readers = append(readers, func() (status wire.Cluster, err error) {
-			err = get("http://"+local.Loopback(o.Ports.HTTP)+"/api/v1/cluster", &status)
+			err = get("http://"+launch.Loopback(o.Ports.HTTP)+"/api/v1/cluster", &status)
 			return status, err
 		})
 	}

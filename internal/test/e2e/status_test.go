@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestStatus finds problems of sites behind a real Envoy, and runs the cron line of each guide.

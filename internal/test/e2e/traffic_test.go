@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // trafficFleet has an HTTP listener with the route /NAME for each cluster, and a TCP listener.
@@ -87,8 +87,8 @@ func TestLiveTraffic(t *testing.T) {
 	c := startCluster(t, 3, "")
 	ports, shared := freePorts(t, 3), startUpstream(t, "shared")
 	front, sql, backend := ports[0], ports[1], ports[2]
-	startBackend := func() *local.Process {
-		p, err := local.StartUpstreamProcess(filepath.Join(bin, "envoy-control-plane"), fmt.Sprintf("127.0.0.1:%d", backend),
+	startBackend := func() *launch.Process {
+		p, err := launch.StartUpstreamProcess(filepath.Join(bin, "envoy-control-plane"), fmt.Sprintf("127.0.0.1:%d", backend),
 			"web", filepath.Join(t.TempDir(), "log"))
 		if err != nil {
 			t.Fatal(err)

@@ -16,15 +16,15 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/namespace"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // outdatedRecord is from a release that translated logins differently, and whose feature level has no
 // reverts in verdicts. Its fleet "policies" has a site with --auth-url and the public path /webhooks.
-const outdatedRecord = "../../../deploy/released/data/20-3aeada0"
+const outdatedRecord = "../released/data/20-3aeada0"
 
 // The tests make a bad change before anybody retranslates.
 func TestUpgradeRevertsBadChange(t *testing.T)          { revertsFirstChange(t, false) }
@@ -33,7 +33,7 @@ func TestFinalizedUpgradeRevertsBadChange(t *testing.T) { revertsFirstChange(t, 
 func revertsFirstChange(t *testing.T, finalize bool) {
 	t.Parallel()
 	findEnvoy := func() error {
-		_, err := local.FindEnvoy()
+		_, err := launch.FindEnvoy()
 		return err
 	}
 	// The recorded addresses exist only in the test's own network.
@@ -93,7 +93,7 @@ func serveRecordedBackend(t *testing.T) {
 	}
 	t.Cleanup(host.Close)
 	err = host.Do(func() error {
-		_, err := local.StartUpstream("10.3.0.2:80", local.UpstreamHandler("app"))
+		_, err := launch.StartUpstream("10.3.0.2:80", launch.UpstreamHandler("app"))
 		return err
 	})
 	if err != nil {

@@ -13,14 +13,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // latestRelease returns the last commit in the list of releases.
 func latestRelease(t *testing.T) string {
 	t.Helper()
-	list, err := os.ReadFile("../../../deploy/released/releases.txt")
+	list, err := os.ReadFile("../released/releases.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,12 +16,13 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/released"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/internal/releases"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/released"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // runs restarts a node with another binary and the same data.
@@ -248,7 +249,7 @@ func (c *cluster) refuses(old string) {
 	}
 	o := c.options[0]
 	o.Bin = old
-	node, err := local.StartNode(o)
+	node, err := launch.StartNode(o)
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestEveryEnvoy tests every pinned Envoy version with both protocols, over ADS and with
@@ -129,7 +129,7 @@ func (l *life) recovered() {
 
 // moves cuts the proxy's connection to its node. All its streams must move to another node,
 // and no resource may be sent again.
-func (l *life) moves(envoy *local.Envoy, d *detour) {
+func (l *life) moves(envoy *launch.Envoy, d *detour) {
 	t := l.t
 	streams := func() (map[string]int, int, error) {
 		var row struct {
@@ -177,7 +177,7 @@ func (l *life) moves(envoy *local.Envoy, d *detour) {
 }
 
 // updates returns Envoy's counters of accepted and rejected responses.
-func (l *life) updates(envoy *local.Envoy) map[string]int {
+func (l *life) updates(envoy *launch.Envoy) map[string]int {
 	l.t.Helper()
 	resp, err := http.Get("http://" + envoy.Admin + "/stats?format=json&filter=update_(success|rejected)$")
 	if err != nil {

@@ -15,9 +15,10 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/namespace"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const (
@@ -109,13 +110,13 @@ func guideNetwork(t *testing.T) (map[string]*guideHost, *local.Pebble) {
 	}
 	bridge, err := namespace.NewBridge("guide", "10.0.0.5/24")
 	check(err)
-	upstream, err := local.StartUpstream("10.0.0.5:8080", local.UpstreamHandler("shop"))
+	upstream, err := launch.StartUpstream("10.0.0.5:8080", launch.UpstreamHandler("shop"))
 	check(err)
 	t.Cleanup(func() { _ = upstream.Stop(t.Context()) })
 	pebble, err := local.StartPebble(t.Context(), local.PebbleOptions{Dir: t.TempDir(), Answers: 80})
 	check(err)
 	t.Cleanup(pebble.Kill)
-	envoy, err := local.FindEnvoy()
+	envoy, err := launch.FindEnvoy()
 	tools := t.TempDir()
 	check(errors.Join(err, os.Symlink(envoy, filepath.Join(tools, "envoy"))))
 	env := append(os.Environ(), "PATH="+tools+":"+bin+":"+os.Getenv("PATH"), "ACME_DIRECTORIES="+pebble.Directory)

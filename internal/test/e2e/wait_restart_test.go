@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // reconnectDelay is how long an Envoy stays away after a write, which ends a wait that overlooks it.

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/history"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
 	"github.com/org/envoy-control-plane/internal/orphan"
+	"github.com/org/envoy-control-plane/internal/test/history"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // A real Envoy counts as disconnected while all nodes are frozen, and while its only node is isolated.

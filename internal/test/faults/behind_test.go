@@ -16,11 +16,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/history"
-	"github.com/org/envoy-control-plane/deploy/load"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/history"
+	"github.com/org/envoy-control-plane/internal/test/load"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // Real Envoys leave a node that is cut off or has a full disk. With ECP_FAULTS_FOR, they must do so
@@ -60,7 +61,7 @@ func TestFaultsLeaveNoProxyStale(t *testing.T) {
 type fleet struct {
 	*cluster
 	soak    bool
-	envoys  []*local.Envoy
+	envoys  []*launch.Envoy
 	changes int
 }
 
@@ -175,14 +176,14 @@ func (f *fleet) start(o bootstrap.Options) {
 	o.Fleet, o.MetricsInterval = "edge", time.Second
 	config, err := bootstrap.Envoy(o)
 	f.must(err)
-	e, err := local.StartEnvoy(f.t.Context(), local.EnvoyOptions{Bootstrap: config, Dir: f.t.TempDir()})
+	e, err := launch.StartEnvoy(f.t.Context(), launch.EnvoyOptions{Bootstrap: config, Dir: f.t.TempDir()})
 	f.must(err)
 	f.t.Cleanup(e.Kill)
 	f.envoys = append(f.envoys, e)
 	f.awaitChange(e)
 }
 
-func (f *fleet) awaitChange(e *local.Envoy) {
+func (f *fleet) awaitChange(e *launch.Envoy) {
 	f.t.Helper()
 	testkit.Until(f.t, "the proxy has the allow list", func() bool {
 		return strings.Contains(fetch("http://"+e.Admin+"/config_dump?resource=dynamic_route_configs"), f.allowed())

@@ -16,10 +16,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/history"
-	"github.com/org/envoy-control-plane/deploy/load"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/history"
+	"github.com/org/envoy-control-plane/internal/test/load"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const (
@@ -37,7 +37,7 @@ type cluster struct {
 	t        *testing.T
 	dir      string
 	net      *network
-	nodes    [size]*local.Node
+	nodes    [size]*launch.Node
 	args     [size][]string // additional flags of each node
 	database *database
 	trace    *history.Trace
@@ -110,8 +110,8 @@ func (c *cluster) urls() (urls []string) { return []string{c.url(0), c.url(1), c
 
 // launch starts node i and does not wait.
 func (c *cluster) launch(i int) error {
-	o := local.NodeOptions{
-		Bin: nodeBinary(), ID: nodeID(i), Host: c.net.ip(i), Dir: filepath.Join(c.dir, nodeID(i)), Ports: local.PortsAt(0),
+	o := launch.NodeOptions{
+		Bin: nodeBinary(), ID: nodeID(i), Host: c.net.ip(i), Dir: filepath.Join(c.dir, nodeID(i)), Ports: launch.PortsAt(0),
 		Expect: size, DatabaseURL: c.database.url,
 		// Old revisions give way when the budget is used up, and the test looks for all of them.
 		Args: []string{"--insecure", "--data-dir", c.data(i), "--log-format", "text", "--state-budget", "4096"},
@@ -125,7 +125,7 @@ func (c *cluster) launch(i int) error {
 		o.Join = append(o.Join, c.net.ip(j))
 	}
 	return c.net.on(i, func() (err error) {
-		c.nodes[i], err = local.StartNode(o)
+		c.nodes[i], err = launch.StartNode(o)
 		return err
 	})
 }
@@ -250,7 +250,7 @@ func (c *cluster) stop() {
 type database struct {
 	t        *testing.T
 	dir      string
-	postgres *local.Postgres
+	postgres *launch.Postgres
 	gate     *gate
 	url      string // for the nodes
 	// generation counts how often a standby took over.
@@ -276,8 +276,8 @@ func startDatabase(t *testing.T, dir string) *database {
 	return d
 }
 
-func (d *database) options() local.PostgresOptions {
-	return local.PostgresOptions{Dir: d.dir, NoSync: true, Settings: map[string]string{"max_connections": strconv.Itoa(maxConnections)}}
+func (d *database) options() launch.PostgresOptions {
+	return launch.PostgresOptions{Dir: d.dir, NoSync: true, Settings: map[string]string{"max_connections": strconv.Itoa(maxConnections)}}
 }
 
 // start starts the server with its existing data. Right after a kill, processes
@@ -288,7 +288,7 @@ func (d *database) start() error {
 		o.Port = d.postgres.Port
 	}
 	return within(patience, "postgres starts", func() error {
-		p, err := local.StartPostgres(context.Background(), o)
+		p, err := launch.StartPostgres(context.Background(), o)
 		if err == nil {
 			d.postgres = p
 		}

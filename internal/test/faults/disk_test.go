@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/load"
+	"github.com/org/envoy-control-plane/internal/test/load"
 )
 
 // flipBits flips bits of client writes in a stopped node's log. The node must

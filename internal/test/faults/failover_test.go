@@ -15,7 +15,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
 )
 
 // failOver gives Postgres a standby that misses the last transactions, kills the
@@ -61,13 +61,13 @@ func failOver(c *cluster, _ int, hold time.Duration, _ *rand.Rand) error {
 }
 
 // follow starts a standby, and returns once it has all data of the primary.
-func (d *database) follow() (standby *local.Postgres, link *gate, err error) {
+func (d *database) follow() (standby *launch.Postgres, link *gate, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	if err := d.postgres.Stop(ctx); err != nil {
 		return nil, nil, err
 	}
-	if err := local.CopyPostgres(ctx, d.postgres, d.nextDir()); err != nil {
+	if err := launch.CopyPostgres(ctx, d.postgres, d.nextDir()); err != nil {
 		return nil, nil, err
 	}
 	if err := d.start(); err != nil {
@@ -78,7 +78,7 @@ func (d *database) follow() (standby *local.Postgres, link *gate, err error) {
 	}
 	o := d.options()
 	o.Dir, o.Port, o.Follow = d.nextDir(), 0, strings.Replace(d.postgres.URL, d.host(), link.address(), 1)
-	if standby, err = local.StartPostgres(ctx, o); err != nil {
+	if standby, err = launch.StartPostgres(ctx, o); err != nil {
 		return nil, nil, err
 	}
 	began := cursorOf(standby.URL)

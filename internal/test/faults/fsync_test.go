@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/history"
-	"github.com/org/envoy-control-plane/deploy/load"
+	"github.com/org/envoy-control-plane/internal/test/history"
+	"github.com/org/envoy-control-plane/internal/test/load"
 	"github.com/org/envoy-control-plane/internal/test/short"
 )
 

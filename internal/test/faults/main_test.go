@@ -9,8 +9,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/namespace"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
 )
 
 // binEnv names the folder of the binaries. It is set only inside the namespaces.
@@ -39,13 +40,13 @@ func outside() (code int, err error) {
 	if err != nil {
 		return 1, err
 	}
-	if err := local.FetchPostgres(ctx); err != nil {
+	if err := launch.FetchPostgres(ctx); err != nil {
 		return 1, err
 	}
 	if _, err := local.FindDebian(ctx, "strace", "strace"); err != nil {
 		return 1, fmt.Errorf("slow and failing disks: %w", err)
 	}
-	envoy, err := local.FindEnvoy()
+	envoy, err := launch.FindEnvoy()
 	if err != nil {
 		return 1, err
 	}

@@ -7,7 +7,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/org/envoy-control-plane/deploy/namespace"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
 )
 
 const (

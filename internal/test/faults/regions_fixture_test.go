@@ -16,12 +16,13 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/cmd/pki"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/history"
-	"github.com/org/envoy-control-plane/deploy/load"
-	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/pki"
+	"github.com/org/envoy-control-plane/internal/test/history"
+	"github.com/org/envoy-control-plane/internal/test/load"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // certificateLife is long enough that no certificate is about to expire.
@@ -37,7 +38,7 @@ type regions struct {
 }
 
 type regionalProxy struct {
-	*local.Envoy
+	*launch.Envoy
 	id     string
 	region int
 }
@@ -134,7 +135,7 @@ func (r *regions) startProxy(region int, kind string, xds []string) {
 	config, err := os.ReadFile(file)
 	r.must(err)
 	r.must(r.net.on(size+region, func() (err error) {
-		p.Envoy, err = local.StartEnvoy(r.t.Context(), local.EnvoyOptions{Bootstrap: config, Dir: dir})
+		p.Envoy, err = launch.StartEnvoy(r.t.Context(), launch.EnvoyOptions{Bootstrap: config, Dir: dir})
 		return err
 	}))
 	r.t.Cleanup(p.Kill)

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/history"
-	"github.com/org/envoy-control-plane/deploy/load"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/history"
+	"github.com/org/envoy-control-plane/internal/test/load"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // attemptTime exceeds a node's wait for a leader, so that clients also see the writes that it refuses.

@@ -19,7 +19,7 @@ import (
 
 const (
 	controllerName = "envoy-control-gateway-controller"
-	defaultValues  = "helm/cases/default.yaml"
+	defaultValues  = helmCases + "default.yaml"
 	withController = "gatewayController.enabled=true"
 )
 
@@ -93,7 +93,7 @@ func TestChartControllerPermissions(t *testing.T) {
 		{"gateway-external", "create", "services", false},
 		{"gateway-external", "list", "nodes", true},
 	} {
-		role := only[rbacv1.ClusterRole](t, render(t, "helm/cases/"+c.values+".yaml"), "ClusterRole/envoy-control-"+controllerName)
+		role := only[rbacv1.ClusterRole](t, render(t, helmCases+c.values+".yaml"), "ClusterRole/envoy-control-"+controllerName)
 		if got := slices.ContainsFunc(role.Rules, func(r rbacv1.PolicyRule) bool {
 			return slices.Contains(r.Verbs, c.verb) && slices.Contains(r.Resources, c.resource)
 		}); got != c.want {

@@ -21,9 +21,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/cmd/pki"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/pki"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestChartEnvoysProveWhoTheyAre: with the chart's bootstrap and the files that cert-manager makes, an Envoy connects to a
@@ -34,7 +35,7 @@ func TestChartEnvoysProveWhoTheyAre(t *testing.T) {
 	})
 	c := local.TestCluster(t, local.ClusterOptions{
 		Bin: binary(t), Nodes: 1, Dir: t.TempDir(),
-		Each: func(_ int, o *local.NodeOptions) {
+		Each: func(_ int, o *launch.NodeOptions) {
 			for name, value := range env {
 				o.Env = append(o.Env, name+"="+value)
 			}
@@ -53,14 +54,14 @@ func TestChartEnvoysProveWhoTheyAre(t *testing.T) {
 	write("tls.crt", material.Certificate)
 	write("tls.key", material.Key)
 	write("ca.crt", material.Authority)
-	data := only[corev1.ConfigMap](t, render(t, "helm/cases/identity.yaml", "identity.trustDomain="+pki.DefaultTrustDomain), "ConfigMap/envoy-control-bootstrap").Data
+	data := only[corev1.ConfigMap](t, render(t, helmCases+"identity.yaml", "identity.trustDomain="+pki.DefaultTrustDomain), "ConfigMap/envoy-control-bootstrap").Data
 	places := strings.NewReplacer("/etc/envoy", dir, "/run/envoy/certificate", dir, "/run/envoy/authority", dir,
 		"{address: envoy-control.envoy-control.svc, port_value: 18000}", fmt.Sprintf("{address: 127.0.0.1, port_value: %d}", c.Options[0].Ports.XDS),
 		"node:\n", "node:\n  id: edge-0\n  cluster: edge\n")
 	for _, name := range []string{"certificate.yaml", "authority.yaml"} {
 		write(name, []byte(places.Replace(data[name])))
 	}
-	envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: []byte(places.Replace(data["bootstrap-tls.yaml"])), Dir: dir})
+	envoy, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bootstrap: []byte(places.Replace(data["bootstrap-tls.yaml"])), Dir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +84,7 @@ func TestChartEnvoysProveWhoTheyAre(t *testing.T) {
 // TestChartEnrolment checks that enabling enrolment only adds settings, so that old and new pods work
 // together, and that the node CA's key stays out of the pods.
 func TestChartEnrolment(t *testing.T) {
-	const values = "helm/cases/identity.yaml"
+	const values = helmCases + "identity.yaml"
 	off, on := render(t, values, "enrolment.enabled=false"), render(t, values)
 	set, container := nodes(t, on)
 	want := with(podEnvironment(t, off, podName(set, 0)), map[string]string{

@@ -9,7 +9,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 )
 
-const selfIssuedValues = "helm/cases/self-issued.yaml"
+const selfIssuedValues = helmCases + "self-issued.yaml"
 
 // TestChartRendersNoKeys checks that rendering is repeatable, and works with the values of a release
 // that predates generated keys, as after --reuse-values.
@@ -18,7 +18,7 @@ func TestChartRendersNoKeys(t *testing.T) {
 	if manifests(t, selfIssuedValues) != first {
 		t.Error("two renderings differ")
 	}
-	const values = "helm/cases/identity.yaml"
+	const values = helmCases + "identity.yaml"
 	if manifests(t, values, "generateKeys=null,identity.selfIssued=null") != manifests(t, values) {
 		t.Error("the new values change the rendering when they are missing")
 	}

@@ -17,16 +17,16 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/org/envoy-control-plane/cluster/outbound"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/outbound"
 )
 
 // TestChartLetsPassWhatIsNamed: the network policies deny everything by default,
 // only nodes reach Raft and gossip, and each port of a node has a rule.
 func TestChartLetsPassWhatIsNamed(t *testing.T) {
 	for _, file := range []string{"default", "five", "everything", "identity"} {
-		all := render(t, "helm/cases/"+file+".yaml")
+		all := render(t, helmCases+file+".yaml")
 		deny := only[networkingv1.NetworkPolicy](t, all, "NetworkPolicy/envoy-control-default-deny").Spec
 		if len(deny.Ingress) != 0 || len(deny.Egress) != 0 || len(deny.PolicyTypes) != 2 {
 			t.Errorf("%s: the default policy allows %+v", file, deny)
@@ -62,7 +62,7 @@ func TestChartLetsPassWhatIsNamed(t *testing.T) {
 
 func TestChartLetsNodesReachPodIdentity(t *testing.T) {
 	var networks []string
-	objects := render(t, "helm/cases/five.yaml")
+	objects := render(t, helmCases+"five.yaml")
 	for _, rule := range only[networkingv1.NetworkPolicy](t, objects, "NetworkPolicy/envoy-control-networkpolicy").Spec.Egress {
 		for _, to := range rule.To {
 			if to.IPBlock != nil {
@@ -100,7 +100,7 @@ func TestChartLetsNodesOut(t *testing.T) {
 		}
 		return rules
 	}
-	rules := out("helm/cases/certificates.yaml")
+	rules := out(helmCases + "certificates.yaml")
 	want := []string{
 		"192.0.2.0/24 TCP 9000", " TCP 443 TCP 6443",
 		"10.0.0.0/8 TCP UDP", "10.1.2.3/32 TCP UDP", "10.1.2.3/32 TCP 81 UDP 81", "192.168.1.5/32 TCP 8500 UDP 8500",
@@ -109,14 +109,14 @@ func TestChartLetsNodesOut(t *testing.T) {
 	if got := rules[max(0, len(rules)-len(want)):]; !slices.Equal(got, want) {
 		t.Errorf("the nodes may call %q, not %q", got, want)
 	}
-	settings := only[corev1.ConfigMap](t, render(t, "helm/cases/certificates.yaml"), "ConfigMap/envoy-control-config").Data
+	settings := only[corev1.ConfigMap](t, render(t, helmCases+"certificates.yaml"), "ConfigMap/envoy-control-config").Data
 	if _, err := outbound.ParseNetworks(strings.Split(settings["SOURCE_NETWORKS"], ",")); err != nil || !strings.HasPrefix(settings["ACME_DIRECTORIES"], "https://ca.example.com:9000/acme/directory,") {
 		t.Errorf("settings: %v (%v)", settings, err)
 	}
-	if rules := out("helm/cases/identity.yaml"); !slices.Contains(rules, " TCP 443") {
+	if rules := out(helmCases + "identity.yaml"); !slices.Contains(rules, " TCP 443") {
 		t.Errorf("the nodes do not reach Let's Encrypt: %q", rules)
 	}
-	if rules := out("helm/cases/default.yaml"); slices.Contains(rules, " TCP 443") {
+	if rules := out(helmCases + "default.yaml"); slices.Contains(rules, " TCP 443") {
 		t.Errorf("nodes without a key for secrets order no certificates, but reach %q", rules)
 	}
 }
@@ -166,11 +166,11 @@ func TestChartFrontsTheAPI(t *testing.T) {
 // TestChartBootstraps: the bootstraps equal those of `ecpctl bootstrap`, except
 // for the proxy's identity. Envoy accepts them once the identity is set.
 func TestChartBootstraps(t *testing.T) {
-	envoy, err := local.FindEnvoy()
+	envoy, err := launch.FindEnvoy()
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := render(t, "helm/cases/everything.yaml")
+	all := render(t, helmCases+"everything.yaml")
 	data := only[corev1.ConfigMap](t, all, "ConfigMap/envoy-control-bootstrap").Data
 	for name, at := range map[string]string{
 		"bootstrap.yaml": "envoy-control.envoy-control.svc:18000", "bootstrap-external.yaml": "xds.example.com:18000",
@@ -215,7 +215,7 @@ func asYAML(t *testing.T, v any) string {
 // else there. Google Cloud DNS answers at the address of the metadata server. The pods of OpenShift's DNS listen on port
 // 5353, which is called dns, as port 53 is in kube-system.
 func TestChartAsksForNames(t *testing.T) {
-	all := render(t, "helm/cases/everything.yaml")
+	all := render(t, helmCases+"everything.yaml")
 	each(all, func(name string, p *networkingv1.NetworkPolicy) {
 		if name == "NetworkPolicy/envoy-control-default-deny" {
 			return
@@ -247,7 +247,7 @@ func TestChartAsksForNames(t *testing.T) {
 
 // TestChartRoutesThroughAGateway: requests reach the API, and event streams may last.
 func TestChartRoutesThroughAGateway(t *testing.T) {
-	all := render(t, "helm/cases/everything.yaml")
+	all := render(t, helmCases+"everything.yaml")
 	var route struct {
 		Spec struct {
 			Rules []struct {
@@ -283,7 +283,7 @@ func TestChartHasTheRules(t *testing.T) {
 			t.Errorf("%s differs between monitoring/rules and the chart's files/rules: run make manifests", name)
 		}
 	}
-	all := render(t, "helm/cases/everything.yaml")
+	all := render(t, helmCases+"everything.yaml")
 	own := regexp.MustCompile(`^\{(namespace="envoy-control"|job="envoy-control-plane-envoy-control")`)
 	series := regexp.MustCompile(`\b((ecp|http|pg|kubelet_volume|container|node)_[a-z0-9_]+|[a-z_]+:[a-z0-9_:]+|up)\b`)
 	for name, text := range ours {

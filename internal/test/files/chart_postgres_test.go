@@ -14,7 +14,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // TestChartPostgresScripts runs the scripts of the bundled Postgres on a real
@@ -24,7 +25,7 @@ func TestChartPostgresScripts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := local.StartPostgres(t.Context(), local.PostgresOptions{NoSync: true})
+	p, err := launch.StartPostgres(t.Context(), launch.PostgresOptions{NoSync: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +44,7 @@ func TestChartPostgresScripts(t *testing.T) {
 
 	script := func(name string, env ...string) {
 		t.Helper()
-		text := only[corev1.ConfigMap](t, render(t, "helm/cases/everything.yaml"), "ConfigMap/envoy-control-postgresql-scripts").Data[name]
+		text := only[corev1.ConfigMap](t, render(t, helmCases+"everything.yaml"), "ConfigMap/envoy-control-postgresql-scripts").Data[name]
 		cmd := exec.Command("sh", "-c", text)
 		cmd.Env = append([]string{"PATH=" + filepath.Dir(server) + ":" + os.Getenv("PATH"), "PGPORT=" + strconv.Itoa(p.Port)}, env...)
 		if out, err := cmd.CombinedOutput(); err != nil {

@@ -17,7 +17,7 @@ import (
 
 const (
 	gatewayValues     = chart + "/values-gateway.yaml"
-	certManagerValues = "helm/cases/managed-proxies.yaml"
+	certManagerValues = helmCases + "managed-proxies.yaml"
 )
 
 // controllerWrites returns the resources that any of the controller's roles lets it change, other than statuses.

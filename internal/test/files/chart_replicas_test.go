@@ -17,16 +17,17 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func TestChartScalesReadReplicas(t *testing.T) {
 	const name = "envoy-control-postgresql-read"
-	if render(t, "helm/cases/everything.yaml")["HorizontalPodAutoscaler/"+name] != nil {
+	if render(t, helmCases+"everything.yaml")["HorizontalPodAutoscaler/"+name] != nil {
 		t.Error("the autoscaler is on by default")
 	}
-	all := render(t, "helm/cases/read-autoscaler.yaml")
+	all := render(t, helmCases+"read-autoscaler.yaml")
 	hpa := only[autoscalingv2.HorizontalPodAutoscaler](t, all, "HorizontalPodAutoscaler/"+name).Spec
 	if hpa.ScaleTargetRef.Name != name || *hpa.MinReplicas != 2 || hpa.MaxReplicas != 5 {
 		t.Errorf("the autoscaler has %d to %d of %+v", *hpa.MinReplicas, hpa.MaxReplicas, hpa.ScaleTargetRef)
@@ -65,8 +66,8 @@ func TestChartReplicaIsReadyOnceCaughtUp(t *testing.T) {
 	programs, err := local.FindDebian(t.Context(), "postgres", "postgresql")
 	must(err)
 	dir := t.TempDir()
-	start := func(name, follow string) *local.Postgres {
-		server, err := local.StartPostgres(t.Context(), local.PostgresOptions{Dir: filepath.Join(dir, name), Follow: follow, NoSync: true})
+	start := func(name, follow string) *launch.Postgres {
+		server, err := launch.StartPostgres(t.Context(), launch.PostgresOptions{Dir: filepath.Join(dir, name), Follow: follow, NoSync: true})
 		must(err)
 		t.Cleanup(func() {
 			server.Kill()
@@ -74,7 +75,7 @@ func TestChartReplicaIsReadyOnceCaughtUp(t *testing.T) {
 		})
 		return server
 	}
-	execute := func(server *local.Postgres, sql string) {
+	execute := func(server *launch.Postgres, sql string) {
 		conn, err := pgx.Connect(t.Context(), server.URL)
 		must(err)
 		_, err = conn.Exec(t.Context(), sql)
@@ -84,7 +85,7 @@ func TestChartReplicaIsReadyOnceCaughtUp(t *testing.T) {
 	primary := start("primary", "")
 	execute(primary, "CREATE ROLE replicator REPLICATION LOGIN PASSWORD 'test'")
 	must(primary.Stop(t.Context()))
-	must(local.CopyPostgres(t.Context(), primary, filepath.Join(dir, "replica")))
+	must(launch.CopyPostgres(t.Context(), primary, filepath.Join(dir, "replica")))
 	primary = start("primary", "")
 	replica := start("replica", primary.URL)
 	probe := func() error {

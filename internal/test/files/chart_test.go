@@ -63,7 +63,7 @@ func TestChartPodsAreRestricted(t *testing.T) {
 // TestChartMemoryLimits: GOMEMLIMIT is nine tenths of the memory limit.
 func TestChartMemoryLimits(t *testing.T) {
 	for file, want := range map[string]string{"default": "1843MiB", "everything": "5529MiB"} {
-		all := render(t, "helm/cases/"+file+".yaml")
+		all := render(t, helmCases+file+".yaml")
 		set, _ := nodes(t, all)
 		if got := podEnvironment(t, all, podName(set, 0))["GOMEMLIMIT"]; got != want {
 			t.Errorf("%s: GOMEMLIMIT is %s, want %s", file, got, want)
@@ -78,7 +78,7 @@ func TestChartSpreadsNodesByRegionLabel(t *testing.T) {
 		"regionLabel=" + zone:   {zone, host},
 		"region=eu":             {zone, host},
 	} {
-		set, _ := nodes(t, render(t, "helm/cases/default.yaml", value))
+		set, _ := nodes(t, render(t, helmCases+"default.yaml", value))
 		var keys []string
 		for _, c := range set.Spec.Template.Spec.TopologySpreadConstraints {
 			keys = append(keys, c.TopologyKey)
@@ -92,7 +92,7 @@ func TestChartSpreadsNodesByRegionLabel(t *testing.T) {
 // TestChartScales: the autoscaler keeps 3 to 20 pods, uses the wanted metrics and
 // scales down slowly. With it, the StatefulSet does not set the number of pods.
 func TestChartScales(t *testing.T) {
-	all := render(t, "helm/cases/default.yaml")
+	all := render(t, helmCases+"default.yaml")
 	set, c := nodes(t, all)
 	if set.Spec.Replicas != nil {
 		t.Errorf("the StatefulSet asks for %d pods although there is an autoscaler", *set.Spec.Replicas)
@@ -112,12 +112,12 @@ func TestChartScales(t *testing.T) {
 	if got := triggers(hpa.Metrics); !slices.Equal(got, want) {
 		t.Errorf("the autoscaler uses %v, want %v", got, want)
 	}
-	everything := render(t, "helm/cases/everything.yaml")
+	everything := render(t, helmCases+"everything.yaml")
 	hpa = only[autoscalingv2.HorizontalPodAutoscaler](t, everything, "HorizontalPodAutoscaler/envoy-control-hpa").Spec
 	if got := triggers(hpa.Metrics); !slices.Contains(got, "memory") {
 		t.Errorf("the autoscaler must use memory, it uses %v", got)
 	}
-	fixed := render(t, "helm/cases/five.yaml")
+	fixed := render(t, helmCases+"five.yaml")
 	if set, _ := nodes(t, fixed); set.Spec.Replicas == nil || *set.Spec.Replicas != 7 || fixed["HorizontalPodAutoscaler/envoy-control-hpa"] != nil {
 		t.Error("without the autoscaler there must be 7 pods")
 	}
@@ -140,7 +140,7 @@ func triggers(metrics []autoscalingv2.MetricSpec) []string {
 // TestChartAdapterMakesTheMetrics: the adapter provides the metrics of the
 // autoscaler, from metrics that the nodes have.
 func TestChartAdapterMakesTheMetrics(t *testing.T) {
-	all := render(t, "helm/cases/default.yaml")
+	all := render(t, helmCases+"default.yaml")
 	var config struct {
 		Rules []struct {
 			SeriesQuery, MetricsQuery string
@@ -179,7 +179,7 @@ func TestChartAdapterMakesTheMetrics(t *testing.T) {
 
 func TestChartRetriesHooks(t *testing.T) {
 	for _, want := range []bool{false, true} {
-		all := render(t, "helm/cases/default.yaml", fmt.Sprintf("networkPolicy.retryHooks=%t", want))
+		all := render(t, helmCases+"default.yaml", fmt.Sprintf("networkPolicy.retryHooks=%t", want))
 		args := only[batchv1.Job](t, all, "Job/envoy-control-voters").Spec.Template.Spec.Containers[0].Args
 		if !slices.Contains(args, "--timeout=30s") {
 			t.Errorf("with retryHooks=%t, the voters hook has the arguments %v", want, args)
@@ -194,7 +194,7 @@ func TestChartRetriesHooks(t *testing.T) {
 // TestChartLowersVoters: before an upgrade to three voters, a hook takes the
 // votes of the other pods. The image has the commands that it runs.
 func TestChartLowersVoters(t *testing.T) {
-	all := render(t, "helm/cases/default.yaml")
+	all := render(t, helmCases+"default.yaml")
 	job := only[batchv1.Job](t, all, "Job/envoy-control-voters")
 	if hook := job.Annotations["helm.sh/hook"]; !strings.Contains(hook, "pre-upgrade") {
 		t.Errorf("the hook is %q", hook)
@@ -204,11 +204,11 @@ func TestChartLowersVoters(t *testing.T) {
 	if got := args[len(args)-2:]; !slices.Equal(got, []string{"envoy-control-3", "envoy-control-4"}) {
 		t.Errorf("the hook demotes %v", got)
 	}
-	open := only[batchv1.Job](t, render(t, "helm/cases/little.yaml", "config.INSECURE=true"), "Job/envoy-control-voters").Spec.Template.Spec
+	open := only[batchv1.Job](t, render(t, helmCases+"little.yaml", "config.INSECURE=true"), "Job/envoy-control-voters").Spec.Template.Spec
 	if len(open.InitContainers) != 0 || strings.Contains(strings.Join(open.Containers[0].Args, " "), "token") {
 		t.Errorf("there is no authentication, but the hook needs a secret for a token: %v", open.Containers[0].Args)
 	}
-	for name := range render(t, "helm/cases/five.yaml") {
+	for name := range render(t, helmCases+"five.yaml") {
 		if strings.HasPrefix(name, "Job/envoy-control-voters") {
 			t.Error("five voters are the maximum, but the hook demotes some")
 		}
@@ -259,7 +259,7 @@ func TestChartSecretsComeFromSecrets(t *testing.T) {
 // TestChartPostgres: nodes write to the primary and read from the replicas, which
 // copy the primary.
 func TestChartPostgres(t *testing.T) {
-	all := render(t, "helm/cases/everything.yaml")
+	all := render(t, helmCases+"everything.yaml")
 	set, _ := nodes(t, all)
 	env := podEnvironment(t, all, podName(set, 0))
 	for variable, service := range map[string]string{"DATABASE_URL": "envoy-control-postgresql", "DATABASE_READ_URL": "envoy-control-postgresql-read"} {
@@ -272,7 +272,7 @@ func TestChartPostgres(t *testing.T) {
 	if *read.Spec.Replicas != 2 || len(read.Spec.Template.Spec.InitContainers) != 1 {
 		t.Errorf("%d read replicas", *read.Spec.Replicas)
 	}
-	if all := render(t, "helm/cases/everything.yaml", "postgresql.readReplicas.replicaCount=0"); all["StatefulSet/envoy-control-postgresql-read"] != nil {
+	if all := render(t, helmCases+"everything.yaml", "postgresql.readReplicas.replicaCount=0"); all["StatefulSet/envoy-control-postgresql-read"] != nil {
 		t.Error("there are replicas, but the values ask for none")
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
 )
 
 const composeFile = "compose/docker-compose.dev.yml"
@@ -146,7 +146,7 @@ func TestComposePostgresIsHealthyWhenItCanBeReached(t *testing.T) {
 
 // TestComposeBootstrapsAreEnvoys: Envoy accepts its bootstrap files.
 func TestComposeBootstrapsAreEnvoys(t *testing.T) {
-	envoy, err := local.FindEnvoy()
+	envoy, err := launch.FindEnvoy()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -102,7 +102,7 @@ func TestKubernetesSecretOfTheExample(t *testing.T) {
 // members, and only these vote (see TestInitialMembersVote of the binary). They
 // always exist, and every pod has its own DNS name.
 func TestKubernetesOrdinalsDecideWhoVotes(t *testing.T) {
-	for file, voters := range map[string]int{"helm/cases/default.yaml": 3, "helm/cases/five.yaml": 5, "helm/plain.yaml": 3} {
+	for file, voters := range map[string]int{helmCases + "default.yaml": 3, helmCases + "five.yaml": 5, "helm/plain.yaml": 3} {
 		all := render(t, file)
 		set, _ := nodes(t, all)
 		domain := set.Spec.ServiceName + "." + set.Namespace + ".svc"

@@ -21,7 +21,7 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // kinds are all kinds that the chart creates, with the types of the newest
@@ -149,7 +149,7 @@ var renderedCases sync.Map
 // forEachCase runs a test for each file of values, with the rendered chart.
 func forEachCase(t *testing.T, test func(t *testing.T, all objects)) {
 	t.Helper()
-	files, err := filepath.Glob("helm/cases/*.yaml")
+	files, err := filepath.Glob(helmCases + "*.yaml")
 	if err != nil || len(files) < 4 {
 		t.Fatalf("%v, %v", files, err)
 	}

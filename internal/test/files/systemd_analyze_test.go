@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // TestSystemdAcceptsUnits checks the unit for hosts that have no package, and that of the package.

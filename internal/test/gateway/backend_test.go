@@ -21,8 +21,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // backend serves HTTP/1.1, HTTP/2, WebSocket and gRPC on a TCP port, and answers datagrams on the
@@ -54,13 +54,13 @@ type seen struct {
 // greeter, a TCP server that speaks first. They run until the process exits.
 func startBackends() (map[string]*backend, error) {
 	names := []string{"a", "b", "c", "tls-a", "tls-b", "greeter"}
-	ports, err := local.FreePorts(len(names))
+	ports, err := launch.FreePorts(len(names))
 	if err != nil {
 		return nil, err
 	}
 	all := map[string]*backend{}
 	for i, name := range names {
-		b := &backend{name: name, address: local.Loopback(ports[i]), counts: map[string]int{}}
+		b := &backend{name: name, address: launch.Loopback(ports[i]), counts: map[string]int{}}
 		all[name] = b
 		listener, err := net.Listen("tcp", b.address)
 		if err != nil {

@@ -16,7 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 const (
@@ -79,7 +80,7 @@ func BenchmarkHTTP2Memory(b *testing.B) {
 	})
 	for _, name := range []string{"quiet", "upload", "download", "download-h2"} {
 		b.Run(name, func(b *testing.B) {
-			f := newFleet(b, "memory-"+name, must(startProxy(b.Context(), "memory-"+name, local.EnvoyOptions{Dir: b.TempDir()})))
+			f := newFleet(b, "memory-"+name, must(startProxy(b.Context(), "memory-"+name, launch.EnvoyOptions{Dir: b.TempDir()})))
 			defer f.envoy.Kill()
 			protocol := map[bool]string{false: "http", true: "kubernetes.io/h2c"}[name == "download-h2"]
 			f.change(b, f.update(httpGateway+fmt.Sprintf(`
@@ -127,7 +128,7 @@ func serveH2C(b *testing.B, handler http.HandlerFunc) string {
 
 // startCaddy starts a Caddy with the same routes as Envoy's, and returns its address.
 func startCaddy(b *testing.B, near, far string) string {
-	dir, port := b.TempDir(), must(local.FreePorts(1))[0]
+	dir, port := b.TempDir(), must(launch.FreePorts(1))[0]
 	config := fmt.Appendf(nil, `{
 	admin off
 	servers {
@@ -147,12 +148,12 @@ http://:%d {
 		Path: must(local.Make(b.Context(), "caddy"))[0], Args: []string{"run"}, Dir: dir,
 		Env: []string{"XDG_CONFIG_HOME=" + dir, "XDG_DATA_HOME=" + dir},
 		Ready: func(context.Context) bool {
-			conn, err := net.Dial("tcp", local.Loopback(port))
+			conn, err := net.Dial("tcp", launch.Loopback(port))
 			return err == nil && conn.Close() == nil
 		},
 	}))
 	b.Cleanup(caddy.Kill)
-	return local.Loopback(port)
+	return launch.Loopback(port)
 }
 
 // delayed returns the address of a relay that adds roundTrip to the way to an address.

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
 )
 
 // BenchmarkUploadMemory reports how much four concurrent uploads raise Envoy's peak resident memory.
@@ -27,7 +27,7 @@ func BenchmarkUploadMemory(b *testing.B) {
 		{"buffered", "requestBuffer: {limit: 200M}", size}, {"declared", bodyLimit(`"200M"`), size}, {"chunked", bodyLimit(`"200M"`), -1},
 	} {
 		b.Run(c.name, func(b *testing.B) {
-			f := newFleet(b, c.name, must(startProxy(b.Context(), c.name, local.EnvoyOptions{Dir: b.TempDir()})))
+			f := newFleet(b, c.name, must(startProxy(b.Context(), c.name, launch.EnvoyOptions{Dir: b.TempDir()})))
 			defer f.envoy.Kill()
 			f.change(b, f.update(httpGateway+trafficTo("a", "files", c.policy)))
 			peak := func() float64 {

@@ -5,6 +5,6 @@
 // another on the same Envoy. The scenarios for Envoy Gateway's kinds are long tests; see policy_test.go.
 // To use another version of Envoy, set ENVOY_BIN:
 //
-//	python3 deploy/local/fetch_envoy.py --all
+//	python3 internal/tools/fetch_envoy.py --all
 //	ENVOY_BIN=$PWD/.tools/envoy/1.36.4/envoy go test -tags full ./internal/test/gateway
 package gateway

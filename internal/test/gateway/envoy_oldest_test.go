@@ -22,5 +22,5 @@ func TestOldestEnvoy(t *testing.T) {
 }
 
 func oldestEnvoy(t *testing.T) string {
-	return strings.Fields(output(t, "python3", "../../../deploy/local/fetch_envoy.py", "--all"))[0]
+	return strings.Fields(output(t, "python3", "../../tools/fetch_envoy.py", "--all"))[0]
 }

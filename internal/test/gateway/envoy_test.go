@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
 )
 
 func TestBootstrapExample(t *testing.T) {
@@ -29,7 +29,7 @@ func startEdgeProxy(t *testing.T, name, envoyBin string) *fleet {
 	text := output(t, filepath.Join(bin, "ecpctl"), "--server", cluster.URLs()[0],
 		"bootstrap", name, "--fleet", name, "--merge", "../../../deploy/examples/recipes/bootstrap.yaml")
 	var err error
-	f.envoy, err = startProxy(t.Context(), name, local.EnvoyOptions{Bin: envoyBin, Bootstrap: []byte(text), Dir: t.TempDir()})
+	f.envoy, err = startProxy(t.Context(), name, launch.EnvoyOptions{Bin: envoyBin, Bootstrap: []byte(text), Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // inBothForms runs a test with stored Ingresses, and again with the documents of "ingress convert".

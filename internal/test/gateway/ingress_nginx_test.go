@@ -17,9 +17,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // nginxCase is an Ingress with one path. The test writes it for both proxies.
@@ -160,7 +161,7 @@ func (c nginxCase) directives() string {
 func startNginx(t *testing.T, servers []string, authorizer string) (address string) {
 	t.Helper()
 	dir := t.TempDir()
-	address = local.Loopback(must(local.FreePorts(1))[0])
+	address = launch.Loopback(must(launch.FreePorts(1))[0])
 	config := "daemon off; master_process off; pid pid; error_log stderr crit; events {}\nhttp { access_log off;\n"
 	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
 		config += kind + "_temp_path temp;\n"

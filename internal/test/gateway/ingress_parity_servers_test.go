@@ -16,7 +16,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
 )
 
 // parityServers are the backends and authentication servers behind both proxies. These request
@@ -59,7 +59,7 @@ func startParityServers(t *testing.T) *parityServers {
 		t.Cleanup(func() { _ = server.Config.Close() })
 		p.endpoints[name] = append(p.endpoints[name], server.Listener.Addr().String())
 	}
-	closed := local.Loopback(must(local.FreePorts(1))[0])
+	closed := launch.Loopback(must(launch.FreePorts(1))[0])
 	p.endpoints["down"] = []string{closed}
 	p.endpoints["half-down"] = append(p.endpoints["half-down"], closed)
 	return p

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // snippetPath is an Ingress with one path of the type Prefix.

@@ -15,8 +15,9 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // The fixtures that all tests share.
@@ -24,7 +25,7 @@ var (
 	bin      string // directory of the binaries
 	cluster  *local.Cluster
 	api      *client.Client
-	edge     *local.Envoy // the only proxy of the fleet "edge"
+	edge     *launch.Envoy // the only proxy of the fleet "edge"
 	certs    map[string]*certificate
 	backends map[string]*backend
 )
@@ -41,7 +42,7 @@ func TestMain(m *testing.M) {
 		if err := errors.Join(putSecrets(ctx), putEndpoints(ctx)); err != nil {
 			return err
 		}
-		edge, err = startProxy(ctx, "edge", local.EnvoyOptions{Dir: dir})
+		edge, err = startProxy(ctx, "edge", launch.EnvoyOptions{Dir: dir})
 		return err
 	})
 	if edge != nil {
@@ -63,7 +64,7 @@ func startNode(ctx context.Context, dir string) (err error) {
 	}
 	options := local.ClusterOptions{
 		Bin: filepath.Join(bin, "envoy-control-plane"), Nodes: 1, Dir: dir,
-		Each: func(_ int, o *local.NodeOptions) { o.Args = []string{"--secrets-key-file", keyFile} },
+		Each: func(_ int, o *launch.NodeOptions) { o.Args = []string{"--secrets-key-file", keyFile} },
 	}
 	if cluster, err = local.NewCluster(options); err != nil {
 		return err
@@ -76,7 +77,7 @@ func startNode(ctx context.Context, dir string) (err error) {
 }
 
 // startProxy creates a fleet and starts its only Envoy, whose ID is the fleet's name.
-func startProxy(ctx context.Context, fleet string, o local.EnvoyOptions) (_ *local.Envoy, err error) {
+func startProxy(ctx context.Context, fleet string, o launch.EnvoyOptions) (_ *launch.Envoy, err error) {
 	if _, err := api.PutFleet(ctx, fleet, wire.FleetPut{}); err != nil {
 		return nil, err
 	}
@@ -86,7 +87,7 @@ func startProxy(ctx context.Context, fleet string, o local.EnvoyOptions) (_ *loc
 			return nil, err
 		}
 	}
-	return local.StartEnvoy(ctx, o)
+	return launch.StartEnvoy(ctx, o)
 }
 
 func putSecrets(ctx context.Context) error {
@@ -105,13 +106,13 @@ func putSecrets(ctx context.Context) error {
 
 // putEndpoints publishes each backend under its own name, and defines a few more services.
 func putEndpoints(ctx context.Context) error {
-	closed, err := local.FreePorts(1)
+	closed, err := launch.FreePorts(1)
 	if err != nil {
 		return err
 	}
 	services := map[string][]string{
 		"team/a": {backends["b"].address}, "team/b": {backends["c"].address},
-		"half-down": {local.Loopback(closed[0]), backends["a"].address},
+		"half-down": {launch.Loopback(closed[0]), backends["a"].address},
 		"empty":     {},
 	}
 	for name, b := range backends {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // admitsOnly returns the calls that show that a URL has the policy allowOnly(address).
@@ -233,7 +233,7 @@ func TestRollbackNamesDeletedPasswords(t *testing.T) {
 
 func TestAutomaticRollbackNamesRemovedPolicies(t *testing.T) {
 	f := newFleet(t, "rolled-back", nil)
-	f.envoy = must(startProxy(t.Context(), f.name, local.EnvoyOptions{Dir: t.TempDir()}))
+	f.envoy = must(startProxy(t.Context(), f.name, launch.EnvoyOptions{Dir: t.TempDir()}))
 	t.Cleanup(f.envoy.Kill)
 	f.change(t, f.update(httpGateway+"--- HTTPRoute app\nrules: [{to: a}]"))
 	broken := strings.Replace(luaFilter("broken"), " end'", "'", 1)

@@ -17,9 +17,9 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func bodyLimit(size string) string {

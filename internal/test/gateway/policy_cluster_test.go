@@ -13,8 +13,8 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // trafficTo is like [routeWith] for a BackendTrafficPolicy, but with another backend.
@@ -67,7 +67,7 @@ func (policies) HealthCheck() []scenario {
 				}
 			}))
 			pool(t, "checked", backends["a"].address, sick)
-			pool(t, "closed", backends["a"].address, local.Loopback(must(local.FreePorts(1))[0]))
+			pool(t, "closed", backends["a"].address, launch.Loopback(must(launch.FreePorts(1))[0]))
 		},
 		documents: httpGateway +
 			trafficTo("checked", "http", "healthCheck: {active: {type: HTTP, "+timing+

@@ -22,8 +22,8 @@ import (
 	kjson "sigs.k8s.io/json"
 	"sigs.k8s.io/yaml"
 
-	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // TestExamplesMatchEnvoyGateway checks that Kubernetes, with Envoy Gateway's CRDs, would accept the

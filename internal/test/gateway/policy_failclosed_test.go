@@ -19,10 +19,10 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // sitesGateway has a shared chain for plain HTTP, one for a wildcard, and two for one hostname each.
@@ -118,7 +118,7 @@ func checkFailsClosed(t *testing.T, seed uint64) {
 	start := func() {
 		starts++
 		config := must(bootstrap.Envoy(bootstrap.Options{Proxy: fmt.Sprint(f.name, "-", starts), Fleet: f.name, XDS: cluster.XDS()}))
-		f.envoy = must(startProxy(t.Context(), f.name, local.EnvoyOptions{Dir: t.TempDir(), DrainSeconds: drainSeconds, Bootstrap: config}))
+		f.envoy = must(startProxy(t.Context(), f.name, launch.EnvoyOptions{Dir: t.TempDir(), DrainSeconds: drainSeconds, Bootstrap: config}))
 		t.Cleanup(f.envoy.Kill)
 	}
 	start()
@@ -224,7 +224,7 @@ func checkFailsClosed(t *testing.T, seed uint64) {
 
 func TestPolicyLeavesOtherSitesAlone(t *testing.T) {
 	f := newFleet(t, "other-sites", nil)
-	f.envoy = must(startProxy(t.Context(), f.name, local.EnvoyOptions{Dir: t.TempDir()}))
+	f.envoy = must(startProxy(t.Context(), f.name, launch.EnvoyOptions{Dir: t.TempDir()}))
 	t.Cleanup(f.envoy.Kill)
 	site := sitesGateway + "--- HTTPRoute one\nhostnames: [one.test, one.wild.test]\nrules: [{to: b}]"
 	f.change(t, f.replacement(scenario{documents: site}))

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const (
@@ -163,7 +163,7 @@ responseOverride: [{match: {statusCodes: [{type: Value, value: 403}]}, response:
 // TestIntermediateEnvoys repeats the scenarios that rely on details of Envoy for the versions that
 // TestPolicies omits.
 func TestIntermediateEnvoys(t *testing.T) {
-	all := strings.Fields(output(t, "python3", "../../../deploy/local/fetch_envoy.py", "--all"))
+	all := strings.Fields(output(t, "python3", "../../tools/fetch_envoy.py", "--all"))
 	for i, envoy := range all[1 : len(all)-1] {
 		t.Run(filepath.Base(filepath.Dir(envoy)), func(t *testing.T) {
 			f := startEdgeProxy(t, fmt.Sprint("intermediate-", i), envoy)

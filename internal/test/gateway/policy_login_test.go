@@ -25,9 +25,10 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // loginDocuments has three sites: wiki.test admits the group ops, blog.test admits every account,
@@ -106,7 +107,7 @@ func TestLoginInBrowser(t *testing.T) {
 	bob.visit("https://app.test/a", "page app.test/a for <bob@example.com>")
 
 	// Ann's sign-in starts on one proxy and ends on another, which is the oldest that supports OIDC.
-	envoys := strings.Fields(output(t, "python3", "../../../deploy/local/fetch_envoy.py", "--all"))
+	envoys := strings.Fields(output(t, "python3", "../../tools/fetch_envoy.py", "--all"))
 	ann := f.openBrowser(t)
 	ann.visit("https://wiki.test/start", "Cancel")
 	f.envoy.Kill()
@@ -184,7 +185,7 @@ func (f *fleet) exposeForOps(t *testing.T, issuer string) {
 // addProxy starts an Envoy, which becomes the one that the fleet's methods use. path may be empty.
 func (f *fleet) addProxy(t *testing.T, id, path string) {
 	config := must(bootstrap.Envoy(bootstrap.Options{Proxy: id, Fleet: f.name, XDS: cluster.XDS()}))
-	f.envoy = must(local.StartEnvoy(t.Context(), local.EnvoyOptions{Bin: path, Bootstrap: config, Dir: t.TempDir()}))
+	f.envoy = must(launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bin: path, Bootstrap: config, Dir: t.TempDir()}))
 	t.Cleanup(f.envoy.Kill)
 }
 
@@ -195,7 +196,7 @@ func writeFile(t *testing.T, path string, content []byte) {
 	}
 }
 
-// provider is deploy/local/oidc/provider.js behind TLS.
+// provider is internal/tools/oidc/provider.js behind TLS.
 type provider struct {
 	issuer, direct string
 	signIns        atomic.Int32
@@ -212,14 +213,14 @@ func (p *provider) control(mode string) string {
 }
 
 func (f *fleet) startProvider(t *testing.T) *provider {
-	port := must(local.FreePorts(1))[0]
-	p := &provider{direct: "http://" + local.Loopback(port)}
+	port := must(launch.FreePorts(1))[0]
+	p := &provider{direct: "http://" + launch.Loopback(port)}
 	p.issuer = "https://" + f.serve(t, "tls-provider", &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		if r.In.URL.Path == "/auth" {
 			p.signIns.Add(1)
 		}
 		r.SetXForwarded()
-		r.Out.URL.Scheme, r.Out.URL.Host = "http", local.Loopback(port)
+		r.Out.URL.Scheme, r.Out.URL.Host = "http", launch.Loopback(port)
 	}})
 	paths := must(local.Make(t.Context(), "oidc-provider"))
 	args := []string{paths[1], strconv.Itoa(port)}
@@ -234,19 +235,19 @@ func (f *fleet) startProvider(t *testing.T) *provider {
 }
 
 func (f *fleet) startOAuth2Proxy(t *testing.T, issuer, caFile string) (authURL string) {
-	port := must(local.FreePorts(1))[0]
+	port := must(launch.FreePorts(1))[0]
 	f.placeholders = append(f.placeholders, "<port of oauth2-proxy>", strconv.Itoa(port))
 	t.Cleanup(must(local.StartProgram(t.Context(), local.ProgramOptions{
-		Path: must(local.Make(t.Context(), "oauth2-proxy"))[0], Dir: t.TempDir(), Ready: local.Answers("http://" + local.Loopback(port) + "/ping"),
+		Path: must(local.Make(t.Context(), "oauth2-proxy"))[0], Dir: t.TempDir(), Ready: local.Answers("http://" + launch.Loopback(port) + "/ping"),
 		Args: []string{
 			"--reverse-proxy", "--set-xauthrequest", "--redirect-url=https://login.app.test/oauth2/callback",
 			"--cookie-domain=app.test", "--whitelist-domain=.app.test:*",
-			"--http-address=" + local.Loopback(port), "--provider=oidc", "--oidc-issuer-url=" + issuer, "--provider-ca-file=" + caFile,
+			"--http-address=" + launch.Loopback(port), "--provider=oidc", "--oidc-issuer-url=" + issuer, "--provider-ca-file=" + caFile,
 			"--client-id=ecp", "--client-secret=s3cret", "--code-challenge-method=S256", "--scope=openid email", "--email-domain=*",
 			"--cookie-secret=" + strings.Repeat("k", 32),
 		},
 	})).Kill)
-	return "http://" + local.Loopback(port) + "/oauth2/auth"
+	return "http://" + launch.Loopback(port) + "/oauth2/auth"
 }
 
 // browser is a Chromium with its own cookies, for which all hosts in .test resolve to a fleet.

@@ -15,7 +15,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // issueTokens is a token endpoint. The words in a code or refresh token select the response.
@@ -88,7 +88,7 @@ func TestOIDCSessions(t *testing.T) {
 --- BackendTrafficPolicy pages
 target: api.corp
 responseOverride: [{match: {statusCodes: [{value: 401}]}, response: {body: {inline: sorry}}}]`
-	envoys := strings.Fields(output(t, "python3", "../../../deploy/local/fetch_envoy.py", "--all"))
+	envoys := strings.Fields(output(t, "python3", "../../tools/fetch_envoy.py", "--all"))
 	oldest := envoys[slices.IndexFunc(envoys, func(path string) bool { return strings.Contains(path, "1.38.3") })]
 	for _, f := range []*fleet{newFleet(t, "edge", edge), startEdgeProxy(t, "whole-cookies", oldest)} {
 		t.Run(f.name, func(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // upgradingBackend agrees to every upgrade of /switch, and then echoes. It ignores the upgrade of /ignore,

@@ -14,8 +14,8 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // scenario is the whole configuration of a fleet, and the behavior that it must have.
@@ -57,7 +57,7 @@ func allScenarios() []scenario {
 
 func run(t *testing.T, scenarios []scenario) { runOn(t, "edge", edge, scenarios) }
 
-func runOn(t *testing.T, fleet string, envoy *local.Envoy, scenarios []scenario) {
+func runOn(t *testing.T, fleet string, envoy *launch.Envoy, scenarios []scenario) {
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {
 			f := newFleet(t, fleet, envoy)
@@ -103,7 +103,7 @@ func checkWarnings(t *testing.T, got []wire.FieldError, want []string) {
 // fleet is one test's use of a fleet.
 type fleet struct {
 	name  string
-	envoy *local.Envoy // nil if the fleet has no proxy
+	envoy *launch.Envoy // nil if the fleet has no proxy
 	// ip is a loopback address that no other test uses. Scenarios can therefore choose their ports,
 	// and never reach a listener that is still draining.
 	ip string
@@ -113,12 +113,12 @@ type fleet struct {
 	placeholders []string
 }
 
-func newFleet(t testing.TB, name string, envoy *local.Envoy) *fleet {
+func newFleet(t testing.TB, name string, envoy *launch.Envoy) *fleet {
 	t.Helper()
 	if _, err := api.PutFleet(t.Context(), name, wire.FleetPut{}); err != nil {
 		t.Fatal(err)
 	}
-	unique := must(local.FreePorts(1))[0]
+	unique := must(launch.FreePorts(1))[0]
 	return &fleet{name: name, envoy: envoy, ip: fmt.Sprintf("127.%d.%d.1", unique>>8, unique&0xff), offset: portOffset}
 }
 

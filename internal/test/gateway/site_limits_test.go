@@ -14,7 +14,7 @@ import (
 // TestSiteLimits checks the limits of "ecpctl expose" on every supported Envoy, because versions differ
 // in how they count requests and bodies.
 func TestSiteLimits(t *testing.T) {
-	for _, path := range strings.Fields(output(t, "python3", "../../../deploy/local/fetch_envoy.py", "--all")) {
+	for _, path := range strings.Fields(output(t, "python3", "../../tools/fetch_envoy.py", "--all")) {
 		version := filepath.Base(filepath.Dir(path))
 		t.Run(version, func(t *testing.T) {
 			proxy := startEdgeProxy(t, "site-limits-"+strings.ReplaceAll(version, ".", "-"), path)

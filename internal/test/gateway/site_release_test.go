@@ -18,9 +18,9 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestSiteReleases checks the options split and maintenance of "ecpctl expose".
@@ -28,7 +28,7 @@ func TestSiteReleases(t *testing.T) {
 	f := newFleet(t, "release-"+strings.ToLower(rand.Text()), nil)
 	f.change(t, f.update(httpGateway+"\nallowedListeners: {namespaces: {from: Same}}\n"))
 	options := bootstrap.Options{Proxy: f.name, Fleet: f.name, XDS: cluster.XDS(), MetricsInterval: 200 * time.Millisecond}
-	f.envoy = must(startProxy(t.Context(), f.name, local.EnvoyOptions{Bootstrap: must(bootstrap.Envoy(options)), Dir: t.TempDir()}))
+	f.envoy = must(startProxy(t.Context(), f.name, launch.EnvoyOptions{Bootstrap: must(bootstrap.Envoy(options)), Dir: t.TempDir()}))
 	t.Cleanup(f.envoy.Kill)
 	testkit.Eventually(t, "Envoy has its listeners", func() error { return f.warm(t) })
 	t.Run("split", func(t *testing.T) { testSplit(t, f) })

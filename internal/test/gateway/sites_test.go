@@ -15,9 +15,9 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // rawSites has a route with dots in the names of its statistics, and one without statistics.
@@ -81,7 +81,7 @@ rules: [{to: a}, {matches: [{method: {service: broken}}], to: b}]`, f.address(82
 	expect("nothing is healthy without a proxy", "degraded.test no_data 0 no proxy is connected")
 
 	options := bootstrap.Options{Proxy: f.name, Fleet: f.name, XDS: cluster.XDS(), MetricsInterval: 200 * time.Millisecond, Own: smallerReports(t)}
-	f.envoy = must(startProxy(t.Context(), f.name, local.EnvoyOptions{Bootstrap: must(bootstrap.Envoy(options)), Dir: t.TempDir()}))
+	f.envoy = must(startProxy(t.Context(), f.name, launch.EnvoyOptions{Bootstrap: must(bootstrap.Envoy(options)), Dir: t.TempDir()}))
 	t.Cleanup(f.envoy.Kill)
 	testkit.Eventually(t, "Envoy has its listeners", func() error { return f.warm(t) })
 	expect("the proxy reports", "uncounted.test no_data 0 Envoy counts only", "degraded.test idle 0")

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func TestTCPRoute(t *testing.T) { run(t, tcpScenarios()) }

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // startCollector starts an OTLP receiver. received returns the logs and spans so far, as JSON.
@@ -65,7 +65,7 @@ func await(t *testing.T, text func() string, fragments ...string) {
 }
 
 func TestTelemetry(t *testing.T) {
-	oldest := strings.Fields(output(t, "python3", "../../../deploy/local/fetch_envoy.py", "--all"))[0]
+	oldest := strings.Fields(output(t, "python3", "../../tools/fetch_envoy.py", "--all"))[0]
 	for name, envoyBin := range map[string]string{"telemetry": "", "telemetry-oldest": oldest} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

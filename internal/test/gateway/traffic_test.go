@@ -13,15 +13,15 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func TestLiveTrafficNamesTheCause(t *testing.T) {
 	f := newFleet(t, "traffic-"+strings.ToLower(rand.Text()), nil)
 	options := bootstrap.Options{Proxy: f.name, Fleet: f.name, XDS: cluster.XDS(), MetricsInterval: 200 * time.Millisecond}
-	f.envoy = must(startProxy(t.Context(), f.name, local.EnvoyOptions{Bootstrap: must(bootstrap.Envoy(options)), Dir: t.TempDir()}))
+	f.envoy = must(startProxy(t.Context(), f.name, launch.EnvoyOptions{Bootstrap: must(bootstrap.Envoy(options)), Dir: t.TempDir()}))
 	t.Cleanup(f.envoy.Kill)
 
 	expired := httptest.NewUnstartedServer(backends["a"])

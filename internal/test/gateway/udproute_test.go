@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func TestUDPRoute(t *testing.T) { run(t, udpScenarios()) }

@@ -16,14 +16,14 @@ var binaries = map[string]struct{ allow, deny []string }{
 	"envoy-control-plane": {
 		allow: []string{
 			"./api", "./archive", "./cluster", "./fsm", "./internal", "./migrations", "./xds",
-			"./cmd/build", "./cmd/envoy-control-plane", "./cmd/internal", "./cmd/pki",
-			"./deploy/bootstrap", "./deploy/examples", "./deploy/local/internal", "./deploy/local/launch",
+			"./internal/build", "./cmd/envoy-control-plane", "./cmd/internal", "./internal/pki",
+			"./internal/envoy/bootstrap", "./deploy/examples", "./internal/test/local/internal", "./internal/launch",
 			"github.com", "golang.org", "google.golang.org", "k8s.io", "sigs.k8s.io", "gopkg.in",
 			"cel.dev", "go.etcd.io", "go.opentelemetry.io", "go.yaml.in",
 		},
 		deny: []string{
 			// Test fixtures and test libraries.
-			"./api/apitest", "./api/openapi/checker", "./internal/test", "net/http/httptest",
+			"./api/apitest", "./internal/test/checker", "./internal/test", "net/http/httptest",
 			"github.com/anishathalye/porcupine", "github.com/chromedp", "github.com/getkin", "github.com/vishvananda",
 			"github.com/stretchr", "golang.org/x/tools",
 			// The generated clients link every API group of Kubernetes, which adds 10 MB.
@@ -35,10 +35,10 @@ var binaries = map[string]struct{ allow, deny []string }{
 	// The agent runs on every proxy machine, so it links neither gRPC nor Envoy's generated types.
 	"ecp-agent": {
 		allow: []string{
-			"./api/envoyfile", "./api/wire", "./internal/atomicfile", "./cmd/build", "./cmd/ecp-agent", "./cmd/internal/manifest",
-			"./cmd/internal/printable", "./deploy/bootstrap", "./deploy/packages/agent", "./internal/agent/agentapi", "./internal/envoy/sdsfile",
+			"./internal/envoy/envoyfile", "./api/wire", "./internal/atomicfile", "./internal/build", "./cmd/ecp-agent", "./cmd/internal/manifest",
+			"./cmd/internal/printable", "./internal/envoy/bootstrap", "./deploy/packages/agent", "./internal/agent/agentapi", "./internal/envoy/sdsfile",
 			"./internal/envoy/sdshash", "./internal/envoy/systemca", "./internal/hostmem",
-			"./internal/gateway/credentials",
+			"./internal/envoy/credentials",
 			"./internal/gateway/kinds", "./internal/gateway/policyapi", "./internal/envoy/xdscluster", "./internal/wait",
 			"./internal/probe/probename", "./cmd/internal/loopback", "./cmd/internal/inputfile",
 			"github.com/spf13", "go.yaml.in/yaml", "sigs.k8s.io/yaml", "golang.org/x/sys", "golang.org/x/text",
@@ -49,9 +49,9 @@ var binaries = map[string]struct{ allow, deny []string }{
 	// The CLI reaches the cluster through the REST API only, and stays small.
 	"ecpctl": {
 		allow: []string{
-			"./api/client", "./api/envoyfile", "./api/wire", "./cmd/build", "./cmd/ecpctl", "./cmd/pki",
-			"./internal/atomicfile", "./cmd/internal/manifest", "./cmd/internal/printable", "./deploy/bootstrap", "./fsm/spiffe",
-			"./internal/gateway/credentials",
+			"./api/client", "./internal/envoy/envoyfile", "./api/wire", "./internal/build", "./cmd/ecpctl", "./internal/pki",
+			"./internal/atomicfile", "./cmd/internal/manifest", "./cmd/internal/printable", "./internal/envoy/bootstrap", "./fsm/spiffe",
+			"./internal/envoy/credentials",
 			"./internal/gateway/kinds", "./internal/pki", "./internal/envoy/sdsfile", "./internal/site", "./internal/envoy/xdscluster",
 			"./internal/envoy/names", "./internal/gateway/oidcdiscovery", "./internal/ssrf", "./cmd/internal/inputfile",
 			"./internal/gateway/policyapi", "./cmd/internal/loopback", "./cmd/internal/localnode", "./cmd/internal/advice",

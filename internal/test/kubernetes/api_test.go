@@ -11,8 +11,8 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/test/internal/emulator"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // api is a client of the API server, with all rights.

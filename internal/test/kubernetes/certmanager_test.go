@@ -13,8 +13,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/org/envoy-control-plane/cmd/pki"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
+	"github.com/org/envoy-control-plane/internal/pki"
 )
 
 // installCertManager registers cert-manager's kinds, without schemas, and creates the Secrets of the

@@ -12,7 +12,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 
-	"github.com/org/envoy-control-plane/cmd/pki"
+	"github.com/org/envoy-control-plane/internal/pki"
 	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
@@ -23,7 +23,7 @@ const release = "envoy-control"
 // a new image and a rollback; in the soak test, all of them do.
 func TestChart(t *testing.T) {
 	t.Parallel()
-	const cases = "../../../deploy/helm/cases/"
+	const cases = "../helm/cases/"
 	files, err := filepath.Glob(cases + "*.yaml")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no files of values", err)
@@ -45,7 +45,7 @@ func TestChart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			rollBack := slices.Contains(rollbackCases, name) || short.Soaking()
-			c := chart{namespace: "chart-" + name, values: "deploy/helm/cases/" + name + ".yaml", replicas: replicas}
+			c := chart{namespace: "chart-" + name, values: "internal/test/helm/cases/" + name + ".yaml", replicas: replicas}
 			c.live(t, rollBack)
 		})
 	}

@@ -15,10 +15,10 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/namespace"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/test/internal/emulator"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // guide is a reader of the Kubernetes guides, with an empty cluster that runs pods. The nodes, the

@@ -14,8 +14,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/test/internal/emulator"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestGeneratedKeys runs releases with generateKeys and identity.selfIssued. The Job has only the
@@ -37,7 +37,7 @@ func TestGeneratedKeys(t *testing.T) {
 
 // keepsKeys installs one node, loses and restores its keys, reinstalls it, and grows it to three.
 func keepsKeys(t *testing.T, cluster *emulator.Cluster) {
-	c := chart{namespace: "keys", values: "deploy/helm/cases/self-issued.yaml"}
+	c := chart{namespace: "keys", values: "internal/test/helm/cases/self-issued.yaml"}
 	must(t, "kubectl", "create", "namespace", c.namespace)
 	must(t, "kubectl", "label", "namespace", c.namespace, "pod-security.kubernetes.io/enforce=restricted")
 	c.strict(t)
@@ -85,7 +85,7 @@ func keepsKeys(t *testing.T, cluster *emulator.Cluster) {
 // refusesCertManager checks both guards against switching: the chart's, and the Job's for tools
 // that render the chart without a cluster.
 func refusesCertManager(t *testing.T) {
-	c := chart{namespace: "cert-manager-release", values: "deploy/helm/cases/self-issued.yaml"}
+	c := chart{namespace: "cert-manager-release", values: "internal/test/helm/cases/self-issued.yaml"}
 	must(t, "kubectl", "create", "namespace", c.namespace)
 	c.run(t, "create configmap "+release+"-config --from-literal=PEER_TLS=only --from-literal=PEER_CERT=tls.crt")
 	c.run(t, "create secret generic "+release+"-nodes --from-literal=ca.crt=a --from-literal=tls.key=b")

@@ -16,9 +16,9 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/local"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const (
@@ -173,7 +173,7 @@ func (g *guide) checkToken() {
 
 // checkMetrics checks that the controller has the series of the sample that the alerts are tested with.
 func (g *guide) checkMetrics() {
-	sample, err := os.ReadFile("../../../deploy/monitoring/samples/controller.prom")
+	sample, err := os.ReadFile("../monitoring/testdata/samples/controller.prom")
 	if err != nil {
 		g.t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // updated is the image of the successful update.
@@ -130,7 +130,7 @@ func movesToGreen(t *testing.T) {
 // the autoscaler is turned on, and when settings change later.
 func TestAutoscalerTakesOver(t *testing.T) {
 	t.Parallel()
-	c := chart{namespace: "takes-over", values: "deploy/helm/cases/default.yaml"}
+	c := chart{namespace: "takes-over", values: "internal/test/helm/cases/default.yaml"}
 	c.installed(t, "--set", "autoscaling.enabled=false,replicaCount=7,voters=5", "--wait")
 	before := pods(t, c.namespace)
 
@@ -165,7 +165,7 @@ func TestAutoscalerTakesOver(t *testing.T) {
 // replaced, and the next upgrade works normally.
 func TestHookStopsABrokenImage(t *testing.T) {
 	t.Parallel()
-	c := chart{namespace: "broken-image", values: "deploy/helm/cases/little.yaml"}
+	c := chart{namespace: "broken-image", values: "internal/test/helm/cases/little.yaml"}
 	c.installed(t, "--wait")
 	before := uids(pods(t, c.namespace))
 	out, err := try(t, "helm", "upgrade", release, "deploy/helm/envoy-control", "--namespace", c.namespace, "--values", c.values,

@@ -14,14 +14,14 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestVolumes: the steps of the runbook VolumeSpaceLow work, and stop only the
 // node that gets an empty volume.
 func TestVolumes(t *testing.T) {
 	t.Parallel()
-	c := chart{namespace: "volumes", values: "deploy/helm/cases/default.yaml"}
+	c := chart{namespace: "volumes", values: "internal/test/helm/cases/default.yaml"}
 	c.installed(t)
 	ready(t, c.namespace, release, 3)
 	must(t, "kubectl", "-n", c.namespace, "scale", "statefulset/"+release, "--replicas=4")

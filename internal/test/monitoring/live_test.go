@@ -21,11 +21,12 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/cmd/pki"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/pki"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestEveryExpressionHasSeries runs three nodes with an archive, backups and
@@ -39,7 +40,7 @@ func TestEveryExpressionHasSeries(t *testing.T) {
 	}
 	c := local.TestCluster(t, local.ClusterOptions{
 		Bin: nodeBinary, Nodes: 3, Dir: t.TempDir(), DatabaseURL: local.TestDatabase(t),
-		Each: func(_ int, o *local.NodeOptions) {
+		Each: func(_ int, o *launch.NodeOptions) {
 			o.Args = append(certified(t, authorities, o.ID), "--backup-to", backups, "--backup-every", "3s",
 				"--pki-dir", withoutNodeKey(t, authorities))
 		},
@@ -205,7 +206,7 @@ func liveConfig(t *testing.T, c *local.Cluster) object {
 	eachSecond(config)
 	var nodes []string
 	for _, o := range c.Options {
-		nodes = append(nodes, local.Loopback(o.Ports.Metrics))
+		nodes = append(nodes, launch.Loopback(o.Ports.Metrics))
 	}
 	samples := serveSamples(t)
 	jobOf(t, config, job)["static_configs"] = targets(nodes...)
@@ -227,7 +228,7 @@ func wanted(t *testing.T) map[string]func(*server) error {
 	checks := map[string]func(*server) error{}
 	add := func(from, expr string, whole bool) {
 		for _, selector := range selectors(expr) {
-			// The labels of problems and alerts exist only during each outage; tests/problems.yaml has those.
+			// The labels of problems and alerts exist only during each outage; testdata/rules/problems.yaml has those.
 			name, _, _ := strings.Cut(selector, "{")
 			if strings.Contains(name, "ecp_problem") || strings.Contains(strings.ToLower(name), "alerts") {
 				selector = name

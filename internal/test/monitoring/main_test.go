@@ -15,12 +15,15 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/internal/test/internal/workdir"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // Paths of the binaries under test and of Debian's programs.
 var nodeBinary, ecpctl, prometheus, promtool, amtool string
+
+// testdata is relative to deploy/monitoring, in which the tests run.
+const testdata = "../../internal/test/monitoring/testdata/"
 
 func TestMain(m *testing.M) {
 	workdir.Enter("monitoring")

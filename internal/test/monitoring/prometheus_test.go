@@ -16,7 +16,8 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // job is the name of a cluster in the scrape configurations.
@@ -54,11 +55,11 @@ func startPrometheus(t *testing.T, config object) *server {
 		t.Fatal(err)
 	}
 	tool(t, promtool, "check", "config", file)
-	ports, err := local.FreePorts(1)
+	ports, err := launch.FreePorts(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	address := local.Loopback(ports[0])
+	address := launch.Loopback(ports[0])
 	p, err := local.StartProgram(t.Context(), local.ProgramOptions{
 		Path: prometheus, Dir: dir, Ready: local.Answers("http://" + address + "/-/ready"),
 		Args: []string{"--config.file=" + file, "--storage.tsdb.path=" + filepath.Join(dir, "data"), "--web.listen-address=" + address},
@@ -113,7 +114,7 @@ func (s *server) seen(selector string) error {
 // serveSamples serves samples in place of other exporters.
 func serveSamples(t *testing.T) (address string) {
 	t.Helper()
-	files := http.FileServer(http.Dir("samples"))
+	files := http.FileServer(http.Dir(testdata + "samples"))
 	samples := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4")
 		files.ServeHTTP(w, r)

@@ -57,11 +57,11 @@ func TestAmtoolAcceptsTheRoutes(t *testing.T) {
 	route("message", "alertname=NodeDown", "severity=warning")
 }
 
-// TestAlertsFireAndStaySilent runs the unit tests of tests/. Each alert needs a
+// TestAlertsFireAndStaySilent runs the unit tests in testdata/rules. Each alert needs a
 // test in which it fires and one in which it does not.
 func TestAlertsFireAndStaySilent(t *testing.T) {
 	t.Parallel()
-	files := glob(t, "tests/*.yaml")
+	files := glob(t, testdata+"rules/*.yaml")
 	tool(t, promtool, append([]string{"test", "rules"}, files...)...)
 	fires, silent := map[string]bool{}, map[string]bool{}
 	for _, file := range files {

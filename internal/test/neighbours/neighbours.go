@@ -28,10 +28,10 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // Count is the number of sites. Envoy's load order varies, and hides faults with fewer than twelve
@@ -106,7 +106,7 @@ type Site struct {
 
 // New returns Count valid sites, and starts their backends.
 func New(t testing.TB) []*Site {
-	ports, err := local.FreePorts(Count)
+	ports, err := launch.FreePorts(Count)
 	check(t, err)
 	var sites []*Site
 	for i, port := range ports {
@@ -149,7 +149,7 @@ func (s *Site) Resource(url string) *fsmpb.Resource {
 	check(s.t, protojson.Unmarshal(fmt.Appendf(nil, `{"@type": %q, %s}`, url, text), &encoded))
 	res := &fsmpb.Resource{TypeUrl: url, Name: s.Name, Body: encoded.Value, Hash: fsm.ResourceHash(encoded.Value, nil, 0)}
 	if url == fsm.TypeListener {
-		res.Binds = []string{"tcp/" + local.Loopback(s.Port)}
+		res.Binds = []string{"tcp/" + launch.Loopback(s.Port)}
 	}
 	for _, kind := range x.needs {
 		res.References = append(res.References, &fsmpb.Reference{Kind: kind, Name: s.Name})
@@ -163,7 +163,7 @@ func (s *Site) Get() error {
 	roots.AppendCertsFromPEM(s.chain)
 	config := &tls.Config{RootCAs: roots, ServerName: s.Name, MinVersion: tls.VersionTLS12}
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}, Timeout: 10 * time.Second}
-	req, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, "https://"+local.Loopback(s.Port), http.NoBody)
+	req, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, "https://"+launch.Loopback(s.Port), http.NoBody)
 	check(s.t, err)
 	resp, err := client.Do(req)
 	if err != nil {

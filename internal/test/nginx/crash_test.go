@@ -13,8 +13,9 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // run runs one of the project's programs, which must succeed.
@@ -31,7 +32,7 @@ func startCertifiedCluster(t *testing.T) (cluster *local.Cluster, authorities st
 	t.Helper()
 	authorities = t.TempDir()
 	run(t, "envoy-control-plane", "ca", "init", "--dir", authorities)
-	certify := func(_ int, o *local.NodeOptions) {
+	certify := func(_ int, o *launch.NodeOptions) {
 		prefix := filepath.Join(authorities, o.ID)
 		run(t, "envoy-control-plane", "ca", "issue", "--dir", authorities, "--node", o.ID, "--host", "127.0.0.1", "--out", prefix)
 		o.Env = append(o.Env, "JWT_SECRET="+jwtSecret, "XDS_TLS=only", "XDS_CERT="+prefix+".crt", "XDS_KEY="+prefix+".key",
@@ -55,8 +56,8 @@ func TestProofOfACrashPassesThrough(t *testing.T) {
 		t.Fatal(err)
 	}
 	var proxy wire.Proxy
-	start := func(restarts int) *local.Envoy {
-		envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: text, Dir: dir})
+	start := func(restarts int) *launch.Envoy {
+		envoy, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bootstrap: text, Dir: dir})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,9 +18,10 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/internal/routes"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const (
@@ -54,7 +55,7 @@ func TestUsers(t *testing.T) {
 	largest := tokenOfSize(t, wire.MaxTokenBytes)
 	t.Run("the largest token at each node", func(t *testing.T) {
 		for _, o := range cluster.Options {
-			useToken(t, newClient(t, "http://"+local.Loopback(o.Ports.HTTP), largest, nil))
+			useToken(t, newClient(t, "http://"+launch.Loopback(o.Ports.HTTP), largest, nil))
 		}
 	})
 	t.Run("the largest token in a WebSocket", func(t *testing.T) {
@@ -92,18 +93,18 @@ func TestUsers(t *testing.T) {
 	}
 }
 
-// startProvider starts deploy/local/oidc/provider.js and returns its URL.
+// startProvider starts internal/tools/oidc/provider.js and returns its URL.
 func startProvider(t *testing.T) string {
 	t.Helper()
 	paths, err := local.Make(t.Context(), "oidc-provider")
 	if err != nil {
 		t.Fatal(err)
 	}
-	ports, err := local.FreePorts(1)
+	ports, err := launch.FreePorts(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	issuer := "http://" + local.Loopback(ports[0])
+	issuer := "http://" + launch.Loopback(ports[0])
 	provider, err := local.StartProgram(t.Context(), local.ProgramOptions{
 		Path: paths[0], Args: []string{paths[1], strconv.Itoa(ports[0]), callback},
 		Dir: t.TempDir(), Ready: local.Answers(issuer + "/test"),

@@ -25,8 +25,9 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/internal/workdir"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 const serverName = "api.envoy-control.example.com"
@@ -57,12 +58,12 @@ const streams = "load_module /usr/lib/nginx/modules/ngx_stream_module.so; "
 // Edit makes the last changes to the configuration.
 func startFront(t *testing.T, c *local.Cluster, edit func(string) string) *front {
 	t.Helper()
-	ports, err := local.FreePorts(3)
+	ports, err := launch.FreePorts(3)
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	f := &front{plain: local.Loopback(ports[0]), secure: local.Loopback(ports[1]), xds: local.Loopback(ports[2])}
+	f := &front{plain: launch.Loopback(ports[0]), secure: launch.Loopback(ports[1]), xds: launch.Loopback(ports[2])}
 	f.roots = makeCertificate(t, dir)
 	raw, err := os.ReadFile("nginx.conf")
 	if err != nil {
@@ -74,7 +75,7 @@ func startFront(t *testing.T, c *local.Cluster, edit func(string) string) *front
 	}
 	for i, o := range c.Options {
 		name := fmt.Sprintf("api-%d", i+1)
-		replaced = append(replaced, name+":8080", local.Loopback(o.Ports.HTTP), name+":18000", local.Loopback(o.Ports.XDS))
+		replaced = append(replaced, name+":8080", launch.Loopback(o.Ports.HTTP), name+":18000", launch.Loopback(o.Ports.XDS))
 	}
 	text := string(raw)
 	for i := 0; i < len(replaced); i += 2 {

@@ -16,7 +16,8 @@ import (
 
 	"github.com/coder/websocket"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 const api = "https://" + serverName + "/api/v1"
@@ -25,7 +26,7 @@ func startCluster(t *testing.T, env ...string) *local.Cluster {
 	t.Helper()
 	return local.TestCluster(t, local.ClusterOptions{
 		Bin: nodeBinary, Nodes: 3, Dir: t.TempDir(),
-		Each: func(_ int, o *local.NodeOptions) { o.Env = append(append(o.Env, env...), "JWT_SECRET="+jwtSecret) },
+		Each: func(_ int, o *launch.NodeOptions) { o.Env = append(append(o.Env, env...), "JWT_SECRET="+jwtSecret) },
 	})
 }
 

@@ -18,7 +18,7 @@ has_installed() { as_admin agents list -o json | grep "\"installed_envoy_version
 operations_upgrade() {
   step "the cluster upgrades Envoy and reverts it, and no request fails"
   local envoys old new
-  mapfile -t envoys < <("${PYTHON:-python3}" "$root/deploy/local/fetch_envoy.py" --all)
+  mapfile -t envoys < <("${PYTHON:-python3}" "$root/internal/tools/fetch_envoy.py" --all)
   old="$(basename "$(dirname "${envoys[0]}")")" new="$(basename "$(dirname "${envoys[-1]}")")"
   cp "${envoys[0]}" "$work/debian/usr/bin/envoy"
   in_debian ecp-agent restart --bake 0

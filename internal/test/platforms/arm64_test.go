@@ -11,9 +11,10 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const mixedSites = `bind: 127.0.0.1
@@ -33,7 +34,7 @@ func TestMixedCluster(t *testing.T) {
 	emulated := filepath.Join(build(t, "linux/arm64", "envoy-control-plane"), "envoy-control-plane")
 	contains(t, program{command: []string{qemu, emulated}}.run(t, "version"), "linux/arm64")
 	const arm = 2
-	c := startCluster(t, 3, func(i int, o *local.NodeOptions) {
+	c := startCluster(t, 3, func(i int, o *launch.NodeOptions) {
 		if i == arm {
 			o.Bin = emulated
 			o.Under = []string{qemu}

@@ -14,9 +14,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // root is the top of the checkout.
@@ -96,13 +97,13 @@ func debian(t *testing.T, name, pkg string) string {
 }
 
 // startCluster starts nodes that can store secrets. adjust may change the options of each.
-func startCluster(t *testing.T, nodes int, adjust func(int, *local.NodeOptions)) *local.Cluster {
+func startCluster(t *testing.T, nodes int, adjust func(int, *launch.NodeOptions)) *local.Cluster {
 	t.Helper()
 	key := filepath.Join(t.TempDir(), "secrets.key")
 	writeFile(t, key, base64.StdEncoding.EncodeToString([]byte("thirty-two bytes for the secrets")))
 	return local.TestCluster(t, local.ClusterOptions{
 		Bin: filepath.Join(bin, "envoy-control-plane"), Nodes: nodes, Dir: t.TempDir(),
-		Each: func(i int, o *local.NodeOptions) {
+		Each: func(i int, o *launch.NodeOptions) {
 			o.Env = []string{"SECRETS_KEY_FILE=" + key}
 			if adjust != nil {
 				adjust(i, o)
@@ -121,11 +122,11 @@ func ecpctlFor(t *testing.T, servers ...string) program {
 }
 
 // startEnvoy starts a proxy of the fleet edge, and waits until the cluster lists it.
-func startEnvoy(t *testing.T, node *local.Node) {
+func startEnvoy(t *testing.T, node *launch.Node) {
 	t.Helper()
 	config, err := bootstrap.Envoy(bootstrap.Options{Proxy: "edge-1", Fleet: "edge", XDS: []string{node.XDS()}})
 	check(t, err)
-	envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Dir: t.TempDir(), Bootstrap: config})
+	envoy, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Dir: t.TempDir(), Bootstrap: config})
 	check(t, err)
 	t.Cleanup(envoy.Kill)
 	ecpctl := ecpctlFor(t, node.URL())
@@ -137,7 +138,7 @@ func startEnvoy(t *testing.T, node *local.Node) {
 
 func freePort(t *testing.T) int {
 	t.Helper()
-	ports, err := local.FreePorts(1)
+	ports, err := launch.FreePorts(1)
 	check(t, err)
 	return ports[0]
 }

@@ -10,18 +10,18 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/namespace"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/envoy/systemca"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/pki"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestProxyWithoutDebiansCAFile follows the advice in a real Envoy's rejection.
 func TestProxyWithoutDebiansCAFile(t *testing.T) {
 	t.Parallel()
 	findEnvoy := func() error {
-		_, err := local.FindEnvoy()
+		_, err := launch.FindEnvoy()
 		return err
 	}
 	if !namespace.Enter(t, findEnvoy, "ECP_BUILT=1") {

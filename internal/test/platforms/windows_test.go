@@ -11,10 +11,10 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/pki"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const jwtSecret = "0123456789abcdef0123456789abcdef"
@@ -76,7 +76,7 @@ func checkPrivate(t *testing.T, path string) {
 func TestWindows(t *testing.T) {
 	short.Soak(t)
 	u := newWindowsUser(t)
-	c := startCluster(t, 1, func(_ int, o *local.NodeOptions) { o.Env = append(o.Env, "JWT_SECRET="+jwtSecret) })
+	c := startCluster(t, 1, func(_ int, o *launch.NodeOptions) { o.Env = append(o.Env, "JWT_SECRET="+jwtSecret) })
 	check(t, pki.Init(u.path("pki"), "ecp.internal"))
 	u.signIn(t, c.URLs()[0])
 	t.Run("resources", u.applyResources)

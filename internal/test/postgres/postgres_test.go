@@ -18,8 +18,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // folder returns a new folder with copies of files of this folder. The user that
@@ -43,9 +44,9 @@ func folder(t *testing.T, files ...string) string {
 	return dir
 }
 
-func start(t *testing.T, settings map[string]string, dir string) *local.Postgres {
+func start(t *testing.T, settings map[string]string, dir string) *launch.Postgres {
 	t.Helper()
-	p, err := local.StartPostgres(t.Context(), local.PostgresOptions{NoSync: true, Settings: settings, Dir: dir})
+	p, err := launch.StartPostgres(t.Context(), launch.PostgresOptions{NoSync: true, Settings: settings, Dir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +54,7 @@ func start(t *testing.T, settings map[string]string, dir string) *local.Postgres
 	return p
 }
 
-func stop(t *testing.T, p *local.Postgres) {
+func stop(t *testing.T, p *launch.Postgres) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), testkit.Patience)
 	defer cancel()
@@ -177,7 +178,7 @@ func TestTuningNeedsASuperuser(t *testing.T) {
 
 // environment returns the variables with which psql connects to a server as its
 // superuser.
-func environment(t *testing.T, p *local.Postgres) []string {
+func environment(t *testing.T, p *launch.Postgres) []string {
 	t.Helper()
 	u, err := url.Parse(p.URL)
 	if err != nil {
@@ -188,7 +189,7 @@ func environment(t *testing.T, p *local.Postgres) []string {
 		"PGPASSWORD="+password, "REPLICATION_PASSWORD=it's secret")
 }
 
-func runPsql(t *testing.T, p *local.Postgres, args ...string) {
+func runPsql(t *testing.T, p *launch.Postgres, args ...string) {
 	t.Helper()
 	psql, err := local.FindDebian(t.Context(), "psql", "postgresql-client")
 	if err != nil {

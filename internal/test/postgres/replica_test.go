@@ -17,8 +17,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestReplica: the scripts set up a primary that archives its WAL, and a replica.
@@ -57,7 +58,7 @@ func TestReplica(t *testing.T) {
 
 // startPrimary starts a server that archives its WAL to the folder "wal" of dir
 // and has replication slots. It returns the environment for client programs.
-func startPrimary(t *testing.T) (p *local.Postgres, dir string, env []string) {
+func startPrimary(t *testing.T) (p *launch.Postgres, dir string, env []string) {
 	t.Helper()
 	server, err := local.FindDebian(t.Context(), "postgres", "postgresql") // the package has the other programs and the user, too
 	if err != nil {
@@ -91,7 +92,7 @@ func asPostgres(args ...string) []string {
 // given, runs first and may create the folder.
 func startOn(t *testing.T, dir, data string, env []string, before ...string) string {
 	t.Helper()
-	ports, err := local.FreePorts(1)
+	ports, err := launch.FreePorts(1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +103,7 @@ func startOn(t *testing.T, dir, data string, env []string, before ...string) str
 	args := asPostgres(append(before,
 		postgres, "-D", data, "-c", "port="+strconv.Itoa(ports[0]), "-c", "unix_socket_directories=",
 		"-c", "max_connections=200", "-c", "listen_addresses=127.0.0.1", "-c", "hba_file="+filepath.Join(dir, "pg_hba.conf"))...)
-	u := url.URL{Scheme: "postgres", Host: local.Loopback(ports[0]), Path: "ecp", RawQuery: "sslmode=disable"}
+	u := url.URL{Scheme: "postgres", Host: launch.Loopback(ports[0]), Path: "ecp", RawQuery: "sslmode=disable"}
 	for _, variable := range env {
 		if password, ok := strings.CutPrefix(variable, "PGPASSWORD="); ok {
 			u.User = url.UserPassword("postgres", password)

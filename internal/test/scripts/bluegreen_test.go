@@ -22,10 +22,11 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/deploy/examples"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // stage is two clusters with one archive, and a real Envoy behind a load balancer
@@ -102,12 +103,12 @@ func (s *stage) startGreen(snapshot, from string) error {
 // it until the test ends.
 func (s *stage) startTraffic() {
 	t := s.t
-	upstream, err := local.StartUpstream("127.0.0.1:0", local.UpstreamHandler("up"))
+	upstream, err := launch.StartUpstream("127.0.0.1:0", launch.UpstreamHandler("up"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = upstream.Stop(context.Background()) })
-	ports, err := local.FreePorts(1)
+	ports, err := launch.FreePorts(1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +124,7 @@ func (s *stage) startTraffic() {
 	if err != nil {
 		t.Fatal(err)
 	}
-	envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: boot, Dir: t.TempDir()})
+	envoy, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bootstrap: boot, Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +151,7 @@ func (s *stage) startTraffic() {
 }
 
 func (s *stage) request() error {
-	resp, err := http.Get("http://" + local.Loopback(s.listener) + "/")
+	resp, err := http.Get("http://" + launch.Loopback(s.listener) + "/")
 	if err != nil {
 		return err
 	}
@@ -185,7 +186,7 @@ func (s *stage) readOnly(c *local.Cluster) bool {
 func (s *stage) pushed(c *local.Cluster) (responses float64) {
 	s.t.Helper()
 	for _, o := range c.Options {
-		resp, err := http.Get("http://" + local.Loopback(o.Ports.Metrics) + "/metrics")
+		resp, err := http.Get("http://" + launch.Loopback(o.Ports.Metrics) + "/metrics")
 		if err != nil {
 			s.t.Fatal(err)
 		}

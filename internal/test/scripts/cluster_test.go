@@ -22,12 +22,13 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // startCluster starts three nodes.
-func startCluster(t *testing.T, name, database string, each func(int, *local.NodeOptions)) *local.Cluster {
+func startCluster(t *testing.T, name, database string, each func(int, *launch.NodeOptions)) *local.Cluster {
 	t.Helper()
 	return local.TestCluster(t, local.ClusterOptions{
 		Bin: filepath.Join(bin, "envoy-control-plane"), Nodes: 3, Name: name, Dir: t.TempDir(), DatabaseURL: database, Each: each,
@@ -69,7 +70,7 @@ func TestBackupAndRestore(t *testing.T) {
 	t.Parallel()
 	database, empty := local.TestDatabase(t), local.TestDatabase(t)
 	c := startCluster(t, "node", database, nil)
-	ports, err := local.FreePorts(1)
+	ports, err := launch.FreePorts(1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -255,7 +256,7 @@ func awaitHealthy(t *testing.T, c *local.Cluster, flags ...string) (leader strin
 // writes go on. It stops at a node that does not come back.
 func TestRollingUpdate(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "node", "", func(_ int, o *local.NodeOptions) { o.Args = []string{"--drain-time", "1s"} })
+	c := startCluster(t, "node", "", func(_ int, o *launch.NodeOptions) { o.Args = []string{"--drain-time", "1s"} })
 	awaitHealthy(t, c)
 	var updated []string
 	broken := false

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/internal/test/internal/workdir"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // Paths of the binaries under test and of Debian's shellcheck.

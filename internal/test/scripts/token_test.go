@@ -9,7 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // TestRollingUpdateWithoutToken: the script stops when its token ends during the update, and blames no node.
@@ -21,7 +22,7 @@ func TestRollingUpdateWithoutToken(t *testing.T) {
 	}
 	c := local.TestCluster(t, local.ClusterOptions{
 		Bin: filepath.Join(bin, "envoy-control-plane"), Nodes: 3, Name: "node", Dir: t.TempDir(),
-		Each: func(_ int, o *local.NodeOptions) {
+		Each: func(_ int, o *launch.NodeOptions) {
 			o.Args, o.Env = []string{"--drain-time", "1s"}, append(o.Env, "JWT_SECRET_FILE="+secret)
 		},
 	})

@@ -15,7 +15,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // divisor is the same as that of the rapid library, which also observes -short.

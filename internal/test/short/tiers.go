@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // Tiers is a test's number of random cases or repetitions in each tier, and in the race pass.

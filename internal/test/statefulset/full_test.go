@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // The tests in this file are not parallel. They allow no failed request, and two clusters with 1000

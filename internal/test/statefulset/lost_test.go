@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/namespace"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
 )
 
 // unnoticed is the time until Kubernetes notices that a machine is lost. By

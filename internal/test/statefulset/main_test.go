@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/namespace"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
 )
 
 // hub is the bridge that connects all pods and the test. Each test has its own process and bridge.

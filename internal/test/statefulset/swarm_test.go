@@ -24,7 +24,7 @@ import (
 )
 
 // swarm is many proxies, each with an aggregated delta stream. They behave like
-// Envoys with the bootstrap of deploy/bootstrap: they look up the nodes in the
+// Envoys with the bootstrap of internal/envoy/bootstrap: they look up the nodes in the
 // DNS, connect to any of them, and report their versions when they reconnect.
 type swarm struct {
 	fleet   string

@@ -17,13 +17,13 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // traffic sends HTTP requests through a real Envoy that the cluster configures.
 type traffic struct {
-	upstreams []*local.Upstream
+	upstreams []*launch.Upstream
 	port      int    // of the Envoy's listener
 	target    string // URL of the requests
 
@@ -50,13 +50,13 @@ const edgeFleet = `[
 // the whole test.
 func startUpstreams(t *testing.T) *traffic {
 	t.Helper()
-	ports, err := local.FreePorts(1)
+	ports, err := launch.FreePorts(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &traffic{port: ports[0], target: "http://" + local.Loopback(ports[0]) + "/"}
+	r := &traffic{port: ports[0], target: "http://" + launch.Loopback(ports[0]) + "/"}
 	for i := range 2 {
-		u, err := local.StartUpstream("127.0.0.1:0", local.UpstreamHandler(fmt.Sprint("web-", i)))
+		u, err := launch.StartUpstream("127.0.0.1:0", launch.UpstreamHandler(fmt.Sprint("web-", i)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -79,7 +79,7 @@ func (r *traffic) start(t *testing.T, o *objects) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	envoy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: text, Dir: dir})
+	envoy, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bootstrap: text, Dir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}

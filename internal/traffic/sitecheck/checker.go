@@ -25,9 +25,9 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/probe"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 	"github.com/org/envoy-control-plane/internal/wait"
 )

@@ -8,10 +8,10 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/probe"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
 )
 
 // planUndo decides how to repair the broken rules. If only faulty revisions have followed the last good

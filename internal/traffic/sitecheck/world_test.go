@@ -28,6 +28,7 @@ import (
 	"github.com/org/envoy-control-plane/cluster/rollout"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/journal"
@@ -224,7 +225,7 @@ func (w *world) Propose(_ context.Context, c *fsmpb.Command) (*fsmpb.Result, err
 		}
 		checked++
 		old, _ := w.State().Rollout(tenant, fleet, r.To)
-		if err := fsm.CheckRolloutTransition(old, r); err != nil {
+		if err := rolloutstate.CheckTransition(old, r); err != nil {
 			w.t.Errorf("%v\ncommand: %v\nbefore: %v\nafter: %v", err, c, old, r)
 		}
 	}

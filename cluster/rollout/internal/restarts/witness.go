@@ -5,7 +5,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/rolloutstate"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
 // hasWitness reports whether another proxy steadily runs the revision with which p restarted the time

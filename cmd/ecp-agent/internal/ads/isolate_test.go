@@ -14,13 +14,13 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/envoy"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/neighbours"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // These are the cold starts for the test of the same name in package xds.
@@ -55,7 +55,7 @@ func testColdStart(t *testing.T, broken string, sotw bool) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	proxy, err := local.StartEnvoy(t.Context(), local.EnvoyOptions{Bootstrap: text, Dir: dir})
+	proxy, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{Bootstrap: text, Dir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}

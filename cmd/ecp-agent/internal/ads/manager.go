@@ -3,7 +3,7 @@ package ads
 import (
 	"slices"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // The cause of a rejection, such as a busy port, can go away, but Envoy never asks again. The delay

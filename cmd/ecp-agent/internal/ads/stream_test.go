@@ -8,8 +8,8 @@ import (
 	discovery "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 func newStream(delta bool) *stream {

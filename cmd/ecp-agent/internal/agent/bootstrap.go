@@ -11,11 +11,11 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/config"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // object is a part of an Envoy message in JSON form. Its lists are []any.

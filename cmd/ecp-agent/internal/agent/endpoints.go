@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 const (

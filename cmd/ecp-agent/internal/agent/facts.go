@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/org/envoy-control-plane/cmd/build"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/envoy"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/overlap"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/build"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 	"github.com/org/envoy-control-plane/internal/probe/probename"
 )

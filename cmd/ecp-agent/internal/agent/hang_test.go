@@ -24,15 +24,15 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecp-agent/internal/config"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // runImpatientAgent runs an agent with short hang limits. Its Envoy starts from a cache that has one
 // listener.
 func runImpatientAgent(t *testing.T, address *net.TCPAddr, reusePort, keepHung bool) *Agent {
-	binary, err := local.FindEnvoy()
+	binary, err := launch.FindEnvoy()
 	c := config.Default()
 	c.Envoy, c.KeepHung = filepath.Join(t.TempDir(), "envoy"), &keepHung
 	c.MetricsInterval = new(config.Duration(time.Second))

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // A rollout succeeds without a deleted secret, so that one site cannot block the others. A command

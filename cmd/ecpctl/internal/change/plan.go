@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // Plan is the content of one change: documents, resources, endpoints and secrets.

@@ -16,13 +16,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/proxy"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 const importHelp = `Read an Envoy bootstrap, or the output of the admin endpoint /config_dump, and apply its listeners,

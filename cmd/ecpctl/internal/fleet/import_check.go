@@ -11,11 +11,11 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/proxy"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // checkImport fails if Envoy would reject the result of an import for a reason that the validation

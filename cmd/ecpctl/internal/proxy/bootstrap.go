@@ -17,12 +17,12 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
-	"github.com/org/envoy-control-plane/cmd/pki"
-	"github.com/org/envoy-control-plane/deploy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
+	"github.com/org/envoy-control-plane/internal/pki"
 )
 
 const bootstrapHelp = `Print the bootstrap configuration that connects an Envoy to a fleet. Without --xds, it lists the xDS

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // bootstrapProblems returns the problems in the parts of an imported file that stay in the bootstrap.

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/site"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func TestPrint(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"runtime/debug"
 
-	"github.com/org/envoy-control-plane/api/envoyfile"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 
 	"github.com/org/envoy-control-plane/archive/rollup"
 	"github.com/org/envoy-control-plane/cluster/backup"
-	"github.com/org/envoy-control-plane/cluster/outbound"
 	"github.com/org/envoy-control-plane/internal/keys/keyring"
+	"github.com/org/envoy-control-plane/internal/outbound"
 )
 
 func (c *Config) readKeys() []error {

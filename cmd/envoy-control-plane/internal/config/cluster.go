@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/org/envoy-control-plane/cluster"
-	"github.com/org/envoy-control-plane/cmd/build"
+	"github.com/org/envoy-control-plane/internal/build"
 )
 
 // logAhead is about the size of the log before it is truncated for the first time.

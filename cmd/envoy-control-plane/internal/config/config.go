@@ -18,10 +18,10 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/archive/rollup"
 	"github.com/org/envoy-control-plane/cluster/backup"
-	"github.com/org/envoy-control-plane/cluster/outbound"
 	"github.com/org/envoy-control-plane/cluster/sources"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/keys/keyring"
+	"github.com/org/envoy-control-plane/internal/outbound"
 )
 
 // Config is everything that a node can be told. Flags win over the

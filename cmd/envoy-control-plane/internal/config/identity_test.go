@@ -15,7 +15,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/jwks"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestKeysOfAnIdentityProvider: a token cannot choose where its key comes from. While the provider is down, nodes

@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/org/envoy-control-plane/api"
-	"github.com/org/envoy-control-plane/api/envoyfile"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/jwks"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // provider is an identity provider, whose tokens the API accepts.

@@ -12,8 +12,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/org/envoy-control-plane/deploy/local/launch"
 	"github.com/org/envoy-control-plane/internal/atomicfile"
+	"github.com/org/envoy-control-plane/internal/launch"
 )
 
 // urlFile is the file in the data directory that has the URL of the control API.

@@ -11,15 +11,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/org/envoy-control-plane/api"
-	"github.com/org/envoy-control-plane/api/assignment"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cluster"
-	"github.com/org/envoy-control-plane/cmd/build"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
+	"github.com/org/envoy-control-plane/internal/build"
 	"github.com/org/envoy-control-plane/internal/departure"
+	"github.com/org/envoy-control-plane/internal/envoy/assignment"
 	"github.com/org/envoy-control-plane/internal/revision"
 )
 

@@ -7,8 +7,8 @@ import (
 	"encoding/pem"
 
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
+	"github.com/org/envoy-control-plane/internal/envoy/credentials"
 	"github.com/org/envoy-control-plane/internal/gateway"
-	"github.com/org/envoy-control-plane/internal/gateway/credentials"
 	"github.com/org/envoy-control-plane/internal/gateway/ingress"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )

@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"log/slog"
 
-	"github.com/org/envoy-control-plane/api/resource"
 	"github.com/org/envoy-control-plane/archive"
 	"github.com/org/envoy-control-plane/archive/rollup"
 	"github.com/org/envoy-control-plane/cluster"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/resource"
 	"github.com/org/envoy-control-plane/xds"
 )
 

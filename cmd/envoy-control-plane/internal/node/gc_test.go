@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 func TestGCPercent(t *testing.T) {

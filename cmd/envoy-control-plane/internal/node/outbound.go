@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/org/envoy-control-plane/cluster/outbound"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
+	"github.com/org/envoy-control-plane/internal/outbound"
 )
 
 // newGuard decides where the leader may connect to for tenants: in --source-networks, but never to a node of the control plane.

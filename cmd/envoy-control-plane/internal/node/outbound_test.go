@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"testing"
 
-	"github.com/org/envoy-control-plane/cluster/outbound"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
+	"github.com/org/envoy-control-plane/internal/outbound"
 )
 
 // TestGuard: the leader connects to no node for a tenant, whatever the networks are.

@@ -15,9 +15,9 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
-	"github.com/org/envoy-control-plane/deploy/released"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/kubernetes/controller"
+	"github.com/org/envoy-control-plane/internal/test/released"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestMetricsReference generates docs/reference/metrics.md from the registries of a node that has all
@@ -35,7 +35,7 @@ func TestMetricsReference(t *testing.T) {
 		"\n## Metrics of the gateway controller\n\n"+
 		"The [controller](../kubernetes/quickstart.md) serves these on its `--health-address`, along with `ecp_build_info` and the runtime metrics.\n\n"+
 		controllerTable)
-	released.Check(t, "../../../../deploy/released/interfaces/metrics.txt", append(nodeFacts, controllerFacts...))
+	released.Check(t, "../../../../internal/test/released/interfaces/metrics.txt", append(nodeFacts, controllerFacts...))
 }
 
 // describeMetrics returns the metrics in a registry as a Markdown table, and as entries for the record

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/internal/keys/rotation"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // TestKeysRotateWithSystemd has two nodes, as after a theft, so each restart costs the quorum.

@@ -27,10 +27,10 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/cluster"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
-	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/pki"
 )
 
@@ -47,7 +47,7 @@ type testHost struct {
 
 func newTestHost(t *testing.T) *testHost {
 	h := &testHost{t: t, root: t.TempDir(), flags: []string{"--advertise=127.0.0.1", "--bind=127.0.0.1"}}
-	ports, err := local.FreePorts(5)
+	ports, err := launch.FreePorts(5)
 	noError(t, err)
 	for i, name := range []string{"http", "metrics", "xds", "raft", "gossip"} {
 		h.flags = append(h.flags, fmt.Sprintf("--%s-port=%d", name, ports[i]))

@@ -10,7 +10,7 @@ import (
 
 func TestInitRestoreListsPausedFleets(t *testing.T) {
 	t.Parallel()
-	const released = "../../../../deploy/released/data/17-88eb33a/"
+	const released = "../../../../internal/test/released/data/17-88eb33a/"
 	h := newTestHost(t)
 	h.write("secrets-key", readText(t, released+"test-secrets.key"))
 	_, err := h.init("--node-id=cp-0")

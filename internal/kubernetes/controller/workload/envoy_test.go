@@ -18,11 +18,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/namespace"
-	"github.com/org/envoy-control-plane/deploy/testkit"
 	"github.com/org/envoy-control-plane/fsm/spiffe"
 	"github.com/org/envoy-control-plane/internal/pki"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 const (

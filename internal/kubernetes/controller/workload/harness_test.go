@@ -23,10 +23,10 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/org/envoy-control-plane/deploy/local"
-	"github.com/org/envoy-control-plane/deploy/local/launch"
-	"github.com/org/envoy-control-plane/deploy/testkit"
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/pki"
+	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
 // harness is a node with mTLS, and the part of a kubelet that runs one pod at a time. It needs its own

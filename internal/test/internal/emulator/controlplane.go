@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/test/local"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
 

@@ -16,7 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 
-	"github.com/org/envoy-control-plane/deploy/namespace"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
 )
 
 // All addresses are on one link, 10.96.0.0/14: cluster IPs in 10.96.0.0/16, load balancers in

@@ -9,7 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/org/envoy-control-plane/deploy/local"
+	"github.com/org/envoy-control-plane/internal/launch"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // Tools has the paths of the programs and files that a cluster needs.
@@ -43,7 +44,7 @@ func FindTools(ctx context.Context) (Tools, error) {
 		return t, fmt.Errorf("find the Gateway API module: %w", err)
 	}
 	t.GatewayAPI = filepath.Join(strings.TrimSpace(string(module)), "config/crd")
-	if t.Envoy, err = local.FindEnvoy(); err != nil {
+	if t.Envoy, err = launch.FindEnvoy(); err != nil {
 		return t, err
 	}
 	_, err = local.FindDebian(ctx, "etcd", "etcd-server")

@@ -15,7 +15,7 @@ const (
 	BeforeSites = "2b546ee073f8fca016d4e2b1be581bf67795b354"
 )
 
-// Pinned returns the commits above. The tests also run the last one in deploy/released/releases.txt.
+// Pinned returns the commits above. The tests also run the last one in internal/test/released/releases.txt.
 func Pinned() []string {
 	return []string{Oldest, Baseline, BeforeDocuments, BeforeSites}
 }

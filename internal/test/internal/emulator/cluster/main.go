@@ -14,8 +14,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/org/envoy-control-plane/deploy/namespace"
 	"github.com/org/envoy-control-plane/internal/test/internal/emulator"
+	"github.com/org/envoy-control-plane/internal/test/namespace"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/org/envoy-control-plane/deploy/local"
 	"github.com/org/envoy-control-plane/internal/test/internal/releases"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 func main() {
