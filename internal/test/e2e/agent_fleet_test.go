@@ -65,7 +65,7 @@ func newAgentFleet(t *testing.T, nodes int) *agentFleet {
 	found := filepath.SplitList(os.Getenv(paths))
 	if len(found) == 0 {
 		ends := oldestAndNewest(t)
-		found = []string{ends[0].version, ends[0].path, ends[1].version, ends[1].path, releasedBin(t, releases.BeforeSites)}
+		found = []string{ends[0].version, ends[0].path, ends[1].version, ends[1].path, pinnedBin(t, releases.BeforeSites)}
 	}
 	if !namespace.Enter(t, func() error { return nil }, "ECP_BUILT=1", paths+"="+strings.Join(found, ":")) {
 		return nil

@@ -21,7 +21,7 @@ import (
 func TestLargeRouteConfiguration(t *testing.T) {
 	// Not parallel: its large writes need enough CPU to finish within the API's timeouts.
 	c, k := newCluster(t, 3, local.TestDatabase(t)), newKubernetesDirectory(t)
-	c.options[2].Bin = filepath.Join(releasedBin(t, releases.BeforeSites), "envoy-control-plane")
+	c.options[2].Bin = filepath.Join(pinnedBin(t, releases.BeforeSites), "envoy-control-plane")
 	c.start()
 	var routes strings.Builder
 	for i := range 700 {

@@ -20,7 +20,7 @@ import (
 // the resources generated from them, except for a rollback, which restores both.
 func TestReleasedClientSparesDocuments(t *testing.T) {
 	t.Parallel()
-	program := filepath.Join(releasedBin(t, releases.BeforeDocuments), "ecpctl")
+	program := filepath.Join(pinnedBin(t, releases.BeforeDocuments), "ecpctl")
 	k := newKubernetesDirectory(t)
 	pebble, err := local.StartPebble(t.Context(), local.PebbleOptions{Dir: t.TempDir(), Answers: k.port})
 	if err != nil {
@@ -101,7 +101,7 @@ func TestPruningPolicies(t *testing.T) {
 	c.ecpctl(0, routes+policy, apply[:6]...)
 	outputHas(t, c.ecpctl(0, routes+policy, apply...), "no difference")
 
-	released := exec.CommandContext(t.Context(), filepath.Join(releasedBin(t, releases.BeforeSites), "ecpctl"), append(apply, "--server", c.servers())...)
+	released := exec.CommandContext(t.Context(), filepath.Join(pinnedBin(t, releases.BeforeSites), "ecpctl"), append(apply, "--server", c.servers())...)
 	released.Stdin = strings.NewReader(routes)
 	out, err := released.CombinedOutput()
 	if err != nil {

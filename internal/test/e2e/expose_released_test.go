@@ -20,7 +20,7 @@ import (
 // current ecpctl on a released and on a current node. Output, exit codes and documents must agree.
 func TestExposeMatchesRelease(t *testing.T) {
 	t.Parallel()
-	released := releasedBin(t, releases.BeforeSites)
+	released := pinnedBin(t, releases.BeforeSites)
 	ca := httptest.NewTLSServer(http.NotFoundHandler()) // no order needs to succeed
 	t.Cleanup(ca.Close)
 	var runs []func(string) (string, int)
@@ -80,7 +80,7 @@ func TestExposeMatchesRelease(t *testing.T) {
 // each site must keep its policies, and these must still apply.
 func TestReleasedExposeKeepsPolicies(t *testing.T) {
 	t.Parallel()
-	released := filepath.Join(releasedBin(t, releases.BeforeSites), "ecpctl")
+	released := filepath.Join(pinnedBin(t, releases.BeforeSites), "ecpctl")
 	c := startCluster(t, 1, "", "--secrets-key-file", secretsKey(t))
 	cert, key := certificate(t, "all", func(x *x509.Certificate) { x.DNSNames = []string{"*.example.com"} })
 	c.ecpctl(0, "", "secrets", "put", "all", "--cert", cert, "--key", key)

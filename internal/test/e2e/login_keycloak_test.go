@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/local"
 	"github.com/org/envoy-control-plane/internal/test/short"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
-func releasedBin(t *testing.T, commit string) string {
+func pinnedBin(t *testing.T, commit string) string {
 	t.Helper()
 	bin, err := local.ReleasedPrograms(t.Context(), commit, releases.Programs(commit)...)
 	if err != nil {
@@ -25,7 +25,7 @@ func releasedBin(t *testing.T, commit string) string {
 // ecpctl of today, and the other way round.
 func TestReleasedGuides(t *testing.T) {
 	t.Parallel()
-	old, guides := releasedBin(t, releases.Baseline), t.TempDir()
+	old, guides := pinnedBin(t, releases.Baseline), t.TempDir()
 	if out, err := exec.CommandContext(t.Context(), "sh", "-ec",
 		`git -C ../../.. archive "$0" README.md docs | tar -x -C "$1"`, releases.Baseline, guides).CombinedOutput(); err != nil {
 		t.Fatalf("read the guides of %s: %v\n%s", releases.Baseline, err, out)
@@ -58,7 +58,7 @@ func TestReleasedGuides(t *testing.T) {
 // TestUpdateBegins runs the first steps of an update with the new ecpctl, while all nodes still have an earlier version.
 func TestUpdateBegins(t *testing.T) {
 	t.Parallel()
-	c := local.TestCluster(t, local.ClusterOptions{Bin: filepath.Join(releasedBin(t, releases.Oldest), "envoy-control-plane"), Nodes: 1, Dir: t.TempDir()})
+	c := local.TestCluster(t, local.ClusterOptions{Bin: filepath.Join(pinnedBin(t, releases.Oldest), "envoy-control-plane"), Nodes: 1, Dir: t.TempDir()})
 	ecpctl := func(line string) (said string, err error) {
 		cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "ecpctl"), strings.Fields("--server "+c.URLs()[0]+" "+line)...)
 		out, err := cmd.CombinedOutput()

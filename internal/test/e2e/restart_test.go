@@ -32,7 +32,7 @@ func TestWhatCountsAsARestart(t *testing.T) {
 	apply(fleetYAML(t, listener, upstream))
 
 	var launchedAt time.Time
-	launch := func(at, base, epoch int) *launch.Envoy {
+	start := func(at, base, epoch int) *launch.Envoy {
 		launchedAt = time.Now()
 		xds := []string{c.nodes[0].XDS(), c.nodes[1].XDS()}
 		if at == 1 {
@@ -79,7 +79,7 @@ func TestWhatCountsAsARestart(t *testing.T) {
 		}
 	}
 
-	running := launch(0, 0, 0)
+	running := start(0, 0, 0)
 	testkit.Eventually(t, "the first revision is in effect", func() error {
 		if r := state(); r.State != "Healthy" {
 			return fmt.Errorf("%+v", r)
@@ -96,26 +96,26 @@ type: STATIC
 `)
 	synced(1)
 
-	others := []*launch.Envoy{launch(0, 0, 1)} // a hot restart: the first process ends by itself
+	others := []*launch.Envoy{start(0, 0, 1)} // a hot restart: the first process ends by itself
 	<-running.Done()
 	synced(1)
-	others = append(others, launch(1, 0, 2))
+	others = append(others, start(1, 0, 2))
 	<-others[0].Done()
 	synced(1)
-	another := launch(1, 1, 0)
+	another := start(1, 1, 0)
 	synced(2)
 
 	// If both ended at once, the next Envoy could be recorded before their ends, as another duplicate.
 	others[1].Kill()
 	synced(1)
 	another.Kill()
-	again := launch(0, 2, 0)
+	again := start(0, 2, 0)
 	synced(1)
 	again.Kill()
-	again = launch(1, 3, 0)
+	again = start(1, 3, 0)
 	synced(1) // without mTLS, twice is no proof
 	again.Kill()
-	launch(0, 4, 0)
+	start(0, 4, 0)
 	testkit.Eventually(t, "the fleet goes back", func() error {
 		if r := state(); r.State != "Degraded" || !strings.Contains(r.Reason, "has restarted 3 times") {
 			return fmt.Errorf("%+v", r)

@@ -18,7 +18,7 @@ import (
 func TestFleetsOfSecretsOnOlderNodes(t *testing.T) {
 	t.Parallel()
 	c := local.TestCluster(t, local.ClusterOptions{
-		Bin: filepath.Join(releasedBin(t, releases.Baseline), "envoy-control-plane"), Nodes: 1, Dir: t.TempDir(),
+		Bin: filepath.Join(pinnedBin(t, releases.Baseline), "envoy-control-plane"), Nodes: 1, Dir: t.TempDir(),
 		Each: func(_ int, o *launch.NodeOptions) { o.Args = append(o.Args, "--secrets-key-file", secretsKey(t)) },
 	})
 	for _, step := range []struct{ args, fleets []string }{

@@ -31,7 +31,7 @@ spec: {parentRefs: [{name: public}], rules: [{backendRefs: [{name: web, port: 80
 func TestDiffAfterTranslatorUpgrade(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1, "")
-	c.options[0].Bin = filepath.Join(releasedBin(t, releases.BeforeSites), "envoy-control-plane")
+	c.options[0].Bin = filepath.Join(pinnedBin(t, releases.BeforeSites), "envoy-control-plane")
 	c.start()
 	c.ecpctl(0, "", "endpoints", "put", "web", "127.0.0.1:1")
 	c.ecpctl(0, grpcDocuments, "apply", "--fleet", "edge", "-f", "-")

@@ -11,22 +11,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"testing"
 
 	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
 	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
-
-// latestRelease returns the last commit in the list of releases.
-func latestRelease(t *testing.T) string {
-	t.Helper()
-	list, err := os.ReadFile("../released/releases.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	commits := strings.Fields(string(list))
-	return commits[len(commits)-1]
-}
 
 // upgradedSite is a site with options, which a released version has created. It has a fleet and an
 // Envoy of its own.

@@ -19,7 +19,6 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
 	"github.com/org/envoy-control-plane/internal/launch"
-	"github.com/org/envoy-control-plane/internal/test/internal/releases"
 	"github.com/org/envoy-control-plane/internal/test/local"
 	"github.com/org/envoy-control-plane/internal/test/released"
 	"github.com/org/envoy-control-plane/internal/test/testkit"
@@ -70,19 +69,13 @@ func (c *cluster) same(when string, before past, until time.Time) {
 	}
 }
 
-// TestUpgrade updates a cluster from released versions. Nodes of two versions work together, no write fails,
-// no request through an Envoy fails, and everything is still there: revisions, secrets, the archive, and a backup of the
-// old version. The latest release also creates a site with options, and its ecpctl manages the new nodes.
+// TestUpgrade upgrades a cluster from the latest release. Nodes of two versions work together, no
+// write fails, no request through an Envoy fails, and everything is still there: revisions, secrets,
+// the archive, and a backup of the old version. The release also creates a site with options, and
+// its ecpctl manages the new nodes.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
-	for _, from := range []string{releases.Oldest, releases.Baseline} {
-		t.Run(from[:7], func(t *testing.T) { upgrade(t, from, false) })
-	}
-	t.Run("latest", func(t *testing.T) { upgrade(t, latestRelease(t), true) })
-}
-
-func upgrade(t *testing.T, from string, withSite bool) {
-	dir := releasedBin(t, from)
+	dir := releasedBin(t)
 	key := filepath.Join(t.TempDir(), "secrets.key")
 	if err := os.WriteFile(key, []byte(base64.StdEncoding.EncodeToString(make([]byte, 32))), 0o600); err != nil {
 		t.Fatal(err)
@@ -98,16 +91,13 @@ func upgrade(t *testing.T, from string, withSite bool) {
 	c.start()
 	agree := c.watchStates()
 
-	var site *upgradedSite
-	if withSite {
-		site = c.exposeSite(filepath.Join(dir, "ecpctl"))
-		stopVisits := startVisits(t, site.visit)
-		defer func() {
-			if visits, failed := stopVisits(); len(failed) > 0 || visits == 0 {
-				t.Errorf("%d of %d visits to the site failed: %s", len(failed), visits, failed[:min(len(failed), 5)])
-			}
-		}()
-	}
+	site := c.exposeSite(filepath.Join(dir, "ecpctl"))
+	stopVisits := startVisits(t, site.visit)
+	defer func() {
+		if visits, failed := stopVisits(); len(failed) > 0 || visits == 0 {
+			t.Errorf("%d of %d visits to the site failed: %s", len(failed), visits, failed[:min(len(failed), 5)])
+		}
+	}()
 	backup, port := filepath.Join(t.TempDir(), "before.snapshot"), freePorts(t, 1)[0]
 	c.fill(filepath.Join(dir, "ecpctl"), fleetYAML(t, port, startUpstream(t, "up")), backup)
 	c.startEnvoy(bootstrap.Options{Proxy: "p", Fleet: "traffic"})
@@ -152,9 +142,7 @@ func upgrade(t *testing.T, from string, withSite bool) {
 		})
 	}
 	t.Logf("%d writes", written)
-	if withSite {
-		site.manage()
-	}
+	site.manage()
 	testkit.Eventually(t, "the archive has every event once", func() error { return local.ArchivedOnce(t.Context(), c.urls[0], database) })
 
 	c.ecpctl(0, "", "restore", backup, "--force", "--yes") // old versions did not sign

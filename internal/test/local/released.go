@@ -13,6 +13,34 @@ import (
 	"github.com/org/envoy-control-plane/internal/launch/checkout"
 )
 
+// LatestRelease returns the commit of the latest release, which is the last line of releases.txt.
+// It is the only release whose programs the tests run.
+func LatestRelease() (string, error) {
+	root, ok := checkout.Root()
+	if !ok {
+		return "", errors.New("the list of releases exists in a checkout only")
+	}
+	path := filepath.Join(root, "internal", "test", "released", "releases.txt")
+	list, err := os.ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+	commits := strings.Fields(string(list))
+	if len(commits) == 0 {
+		return "", fmt.Errorf("%s lists no release", path)
+	}
+	return commits[len(commits)-1], nil
+}
+
+// ReleasedBinaries returns a directory with the programs of the [LatestRelease].
+func ReleasedBinaries(ctx context.Context) (string, error) {
+	commit, err := LatestRelease()
+	if err != nil {
+		return "", err
+	}
+	return Released(ctx, commit)
+}
+
 // Released returns a directory with the binaries of an earlier commit, such as envoy-control-plane
 // and ecpctl. It builds them once from the Git history and keeps them in the user's cache
 // directory.
