@@ -65,5 +65,4 @@ func TestExposeOptions(t *testing.T) {
 	x.run("expose a.test --basic-auth-user cy").prints("password for cy: ") // a removed login does not return
 	x.converges("expose a.test --delete")
 	x.hasDocuments("")
-	x.withoutSites().leavesAlone("expose a.test web --no-tls --allow 10.0.0.0/8").exits(cli.ExitFailed).complains("upgrade the nodes")
 }

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/client"
@@ -244,37 +243,25 @@ func TestExposeConcurrently(t *testing.T) {
 	x.hasCertificates("")
 }
 
-// TestExposeResumes fails each write to an older node in turn, and runs the command again.
+// TestExposeResumes fails the release of a deleted site's certificate, and runs the command again.
 func TestExposeResumes(t *testing.T) {
 	t.Parallel()
-	x := newExposeTest(t).withoutSites()
+	x := newExposeTest(t)
 	target, err := url.Parse(x.server)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var allowed atomic.Int32
 	flaky := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet && !r.URL.Query().Has("dry_run") && !strings.Contains(r.URL.Path, "/sites/") && allowed.Add(-1) < 0 {
+		if r.Method == http.MethodDelete && strings.Contains(r.URL.Path, "/certificates/") {
 			reply(w, http.StatusConflict, wire.Problem{Status: http.StatusConflict, Code: wire.CodeQuotaExceeded, Detail: "full"})
 			return
 		}
 		httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
 	}))
 	defer flaky.Close()
-	withWrites := func(n int32, line string) *result {
-		allowed.Store(n)
-		return ecpctl(t, flaky.URL, "", strings.Fields(line)...)
-	}
-	for range 2 {
-		r := withWrites(1, "expose a.test web --accept-terms").exits(cli.ExitFailed).complains("Run the command again")
-		if strings.Contains(r.stderr, "Nothing was written") {
-			t.Error(r.stderr)
-		}
-	}
-	withWrites(1, "expose a.test web --accept-terms").exits(cli.ExitDone)
-	x.resources().prints("acme-challenge")
-	withWrites(1, "expose a.test --delete").exits(cli.ExitFailed).complains("ecpctl certificates delete a.test")
-	withWrites(1, "expose a.test --delete").exits(cli.ExitDone)
+	x.run("expose a.test web --accept-terms").exits(cli.ExitDone)
+	ecpctl(t, flaky.URL, "", "expose", "a.test", "--delete").exits(cli.ExitFailed).complains("ecpctl certificates delete a.test")
+	x.run("expose a.test --delete").exits(cli.ExitDone)
 	x.hasCertificates("")
 }
 

@@ -15,15 +15,21 @@ import (
 // Tenant gives access to what a site needs outside its fleet, with the caller's permissions. Secret
 // and Certificate return nil for a missing object.
 type Tenant interface {
+	Renewals
+
 	HasEndpoints(ctx context.Context, service string) (bool, error)
 	Secret(ctx context.Context, name string) (*wire.Secret, error)
-	Certificate(ctx context.Context, name string) (*wire.ManagedCertificate, error)
 	Issuers(ctx context.Context) ([]wire.Issuer, error)
-	// FleetUsingSecret returns a fleet whose newest revision references a secret, or "".
-	FleetUsingSecret(ctx context.Context, name string) (string, error)
 
 	PutIssuer(ctx context.Context, name string, in wire.IssuerPut) error
 	PutCertificate(ctx context.Context, name string, in wire.ManagedCertificatePut) error
+}
+
+// Renewals is the part of a [Tenant] that [Change.ReleaseCertificate] needs.
+type Renewals interface {
+	Certificate(ctx context.Context, name string) (*wire.ManagedCertificate, error)
+	// FleetUsingSecret returns a fleet whose newest revision references a secret, or "".
+	FleetUsingSecret(ctx context.Context, name string) (string, error)
 	// ReleaseCertificate deletes a certificate so that undoing the fleet's change can restore it.
 	ReleaseCertificate(ctx context.Context, name, fleet string) error
 }
@@ -261,7 +267,7 @@ func (e *ReleaseError) add(name string, err error) {
 // ReleaseCertificate stops renewing the certificates that the site no longer uses, unless something
 // else does. This step comes last, so that a failed change cannot leave a site without renewals.
 // Any error is a [*ReleaseError].
-func (c *Change) ReleaseCertificate(ctx context.Context, t Tenant) error {
+func (c *Change) ReleaseCertificate(ctx context.Context, t Renewals) error {
 	failure := &ReleaseError{}
 	failure.add(c.Host, c.releaseMain(ctx, t))
 	if IsAutomatic(c.Result.Previous) {
@@ -275,7 +281,7 @@ func (c *Change) ReleaseCertificate(ctx context.Context, t Tenant) error {
 	return nil
 }
 
-func (c *Change) releaseAlias(ctx context.Context, t Tenant, alias string) error {
+func (c *Change) releaseAlias(ctx context.Context, t Renewals, alias string) error {
 	if IsAutomatic(c.Result.Spec) && slices.Contains(c.Result.Spec.Alias, alias) {
 		return nil
 	}
@@ -286,7 +292,7 @@ func (c *Change) releaseAlias(ctx context.Context, t Tenant, alias string) error
 	return c.stopRenewal(ctx, t, alias)
 }
 
-func (c *Change) releaseMain(ctx context.Context, t Tenant) error {
+func (c *Change) releaseMain(ctx context.Context, t Renewals) error {
 	if c.Patch != nil && (c.Patch.TLS == nil || c.Patch.TLS.Mode == wire.TLSAuto) {
 		return nil
 	}
@@ -331,7 +337,7 @@ func AutomaticNames(id string, documents Lookup) (host string, automatic []strin
 }
 
 // stopRenewal deletes one of the site's managed certificates, unless a fleet uses its secret.
-func (c *Change) stopRenewal(ctx context.Context, t Tenant, name string) error {
+func (c *Change) stopRenewal(ctx context.Context, t Renewals, name string) error {
 	if c.DryRun {
 		c.record("certificate %s would no longer be renewed, unless something else uses it", name)
 		return nil

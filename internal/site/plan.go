@@ -58,8 +58,6 @@ type Plan struct {
 	Delete    []string
 	// Credentials are the secrets to store.
 	Credentials []Credential
-	// Exclusive is true if the plan is correct only for the revision that it was made for.
-	Exclusive bool
 
 	change *Change
 	patch  *wire.SitePatch
@@ -177,7 +175,6 @@ func (p *Plan) finish() error {
 		return slices.Index(order, kind)
 	}
 	slices.SortStableFunc(p.Documents, func(a, b Document) int { return cmp.Compare(rank(a), rank(b)) })
-	p.Exclusive = !p.isNew || p.Delete != nil || p.edits[p.gateway] != nil
 	return nil
 }
 

@@ -67,7 +67,7 @@ func exportSites(ctx context.Context, c *client.Client, fleet string, only []str
 	return c.ExportSitesOnly(ctx, fleet, only)
 }
 
-// normalizeOnly validates the flag --only, so that only an older node refuses it.
+// normalizeOnly validates and normalizes the items of --only.
 func normalizeOnly(items *[]string) error {
 	for i, item := range *items {
 		(*items)[i] = strings.TrimSpace(item)

@@ -135,9 +135,6 @@ type exposure struct {
 
 func (e *exposure) run(ctx context.Context) error {
 	err := e.send(ctx)
-	if client.CodeOf(err) == wire.CodeUnknownPath {
-		err = e.changeOnOlderNodes(ctx)
-	}
 	if err != nil {
 		return e.explainFailure(ctx, err)
 	}
@@ -181,11 +178,10 @@ func (e *exposure) send(ctx context.Context) (err error) {
 		done, err = e.c.DeleteSite(ctx, e.Fleet, e.Host, options, query)
 	} else {
 		e.Patch.SiteChangeOptions = options
-		issuer := e.issuer(ctx)
-		discover(ctx, e.Env, e.Patch, issuer)
+		discover(ctx, e.Env, e.Patch, e.issuer(ctx))
 		err = e.f.Probed(ctx, e.Env, e.c, func(probe string) (err error) {
 			query.Probe = probe
-			done, err = e.patchSite(ctx, issuer, query)
+			done, err = e.c.PatchSite(ctx, e.Fleet, e.Host, *e.Patch, query)
 			return err
 		})
 	}
@@ -209,17 +205,6 @@ func (e *exposure) repeat(ctx context.Context) (*wire.Changed, error) {
 	}
 	e.Result.Spec = again.Spec
 	return again.Change, nil
-}
-
-// patchSite sends the patch, without the part of the issuer's description that older nodes reject.
-func (e *exposure) patchSite(ctx context.Context, issuer string, query client.SiteOptions) (*wire.SiteChanged, error) {
-	done, err := e.c.PatchSite(ctx, e.Fleet, e.Host, *e.Patch, query)
-	if p := e.Patch.OIDCProviders[issuer]; p.NoGroupsScope && client.CodeOf(err) == wire.CodeUnknownField {
-		p.NoGroupsScope = false
-		e.Patch.OIDCProviders[issuer] = p
-		return e.c.PatchSite(ctx, e.Fleet, e.Host, *e.Patch, query)
-	}
-	return done, err
 }
 
 // sayChange prints the certificate steps and the change to the fleet.

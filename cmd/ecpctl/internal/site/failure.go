@@ -72,12 +72,6 @@ func explainRefusal(err error) error {
 
 // explainFailure prints the steps that a failed change has completed, and adds what to do.
 func (e *exposure) explainFailure(ctx context.Context, err error) error {
-	if cli.Unsupported(err, optionFields()...) {
-		return cli.NeedsUpgrade(err)
-	}
-	if form := e.newerForm(); form != "" && e.isRefusedByOlderNodes(ctx, err) {
-		return cli.NeedsUpgrade(fmt.Errorf("the nodes do not support %s", form))
-	}
 	hint := ""
 	if problem, ok := errors.AsType[*client.Error](err); ok {
 		lacksTargets := len(problem.Errors) == 1 && problem.Errors[0].Path == "targets" && problem.Code == wire.CodeInvalid

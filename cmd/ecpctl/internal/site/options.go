@@ -36,7 +36,7 @@ func addSiteFlags(cmd *cobra.Command, f *exposeFlags) {
 }
 
 // optionFields returns the JSON names of a site's options. Unlike the settings of its listeners and of
-// its issuer, they cannot be empty, and the oldest nodes have none of them.
+// its issuer, they cannot be empty.
 func optionFields() []string { return append(site.OptionFields(), "proxy_headers") }
 
 // readOptions validates the flags of the options, and completes the patch: it adds the items and

@@ -164,9 +164,9 @@ func isTarget(word string) bool {
 
 // serviceExists reports whether the tenant has endpoints with a name, or the fleet has such a Service.
 func serviceExists(ctx context.Context, env *cli.Env, c *client.Client, fleet, name string) (bool, error) {
-	exists, err := tenant{c}.HasEndpoints(ctx, name)
-	if exists || err != nil {
-		return exists, err
+	_, err := c.GetEndpoints(ctx, name)
+	if client.CodeOf(err) != wire.CodeEndpointsNotFound {
+		return err == nil, err
 	}
 	if fleet == "" {
 		if fleet, err = env.OnlyFleet(ctx, c); fleet == "" {

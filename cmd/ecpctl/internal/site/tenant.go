@@ -11,7 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
-// tenant implements site.Tenant through the REST API.
+// tenant implements site.Renewals through the REST API.
 type tenant struct{ c *client.Client }
 
 // unless returns err, or nil if it has the code.
@@ -22,44 +22,13 @@ func unless(code wire.Code, err error) error {
 	return err
 }
 
-func (t tenant) HasEndpoints(ctx context.Context, service string) (bool, error) {
-	_, err := t.c.GetEndpoints(ctx, service)
-	return err == nil, unless(wire.CodeEndpointsNotFound, err)
-}
-
-func (t tenant) Secret(ctx context.Context, name string) (*wire.Secret, error) {
-	x, err := t.c.GetSecret(ctx, name)
-	return x, unless(wire.CodeSecretNotFound, err)
-}
-
 func (t tenant) Certificate(ctx context.Context, name string) (*wire.ManagedCertificate, error) {
 	x, err := t.c.GetCertificate(ctx, name)
 	return x, unless(wire.CodeCertificateNotFound, err)
 }
 
-func (t tenant) Issuers(ctx context.Context) ([]wire.Issuer, error) {
-	all, err := client.Collect(t.c.Issuers(ctx))
-	if client.CodeOf(err) == wire.CodeForbidden {
-		return nil, cli.WithHint(err, needsTenantRole)
-	}
-	return all, err
-}
-
-func (t tenant) PutIssuer(ctx context.Context, name string, in wire.IssuerPut) error {
-	_, err := t.c.PutIssuer(ctx, name, in)
-	return err
-}
-
-func (t tenant) PutCertificate(ctx context.Context, name string, in wire.ManagedCertificatePut) error {
-	_, err := t.c.PutCertificate(ctx, name, in)
-	return err
-}
-
 func (t tenant) ReleaseCertificate(ctx context.Context, name, fleet string) error {
 	_, err := t.c.ReleaseCertificate(ctx, name, fleet)
-	if cli.Unsupported(err, cli.PartReleasedBy) {
-		_, err = t.c.DeleteCertificate(ctx, name)
-	}
 	return unless(wire.CodeCertificateNotFound, err)
 }
 
