@@ -104,6 +104,9 @@ func (n *Node) sampleFindings(rt *runtime) {
 		add(diagnosis.WritesStalled, fmt.Sprintf("it leads, but has committed none of its pending writes for more than %s, "+
 			"because no quorum stores them", stalledAfter))
 	}
+	if problem := n.floorProblem(); problem != "" {
+		add(diagnosis.WritesStalled, problem)
+	}
 	add(diagnosis.UnsafeSetting, n.cfg.Warnings...)
 	add(diagnosis.FormerMemberRunning, n.formerMemberWarnings()...)
 	add(diagnosis.ClockSkew, n.timekeeper.warnings()...)

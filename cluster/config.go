@@ -203,6 +203,8 @@ type Deps struct {
 	now func() time.Time
 	// supports is the highest feature level that the binary supports.
 	supports uint32
+	// floor is the lowest feature level at which the node proposes commands.
+	floor uint32
 	// partBytes is how much of a large command travels at a time; 0: the default.
 	partBytes int
 	// checkPeriod is the period of the comparison of the nodes' states; 0: the default.
@@ -227,6 +229,9 @@ func (d *Deps) setDefaults() {
 	}
 	if d.supports == 0 {
 		d.supports = fsm.SupportedLevel
+	}
+	if d.floor == 0 {
+		d.floor = min(fsm.FloorLevel, d.supports)
 	}
 	if d.Draining == nil {
 		d.Draining = func() bool { return false }

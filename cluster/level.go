@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
@@ -34,8 +32,8 @@ func promisedLevel(p *clusterpb.Promise) uint32 {
 }
 
 // initialLevel is the feature level of a new cluster. A node that restarted after the
-// bootstrap no longer knows what the members support: then it is the first, and an
-// operator raises it.
+// bootstrap no longer knows what the members support: then it is the first, from
+// which the cluster rises to the floor.
 func (n *Node) initialLevel() uint32 {
 	if p := n.ident.get().Promise; p != nil {
 		return promisedLevel(p)
@@ -46,17 +44,25 @@ func (n *Node) initialLevel() uint32 {
 // Finalize raises the cluster's feature level to the highest one that any server
 // supports. It is refused if a server, voter or not, does not support it or does not answer.
 // Nodes with older binaries cannot join after it.
-func (n *Node) Finalize(ctx context.Context, by string) (result *fsmpb.Result, err error) {
-	err = n.onLeader(ctx, func(ctx context.Context, c clusterpb.PeerClient) (*clusterpb.Outcome, error) {
-		reply, err := c.Finalize(ctx, &clusterpb.FinalizeRequest{By: by})
-		if status.Code(err) == codes.Unimplemented {
-			return outcomeOf(fsm.Refusal(fsm.CodeLevelUnsupported, "the leader, node %s, runs a binary that supports feature levels only up to %d", n.LeaderID(), fsm.BaseLevel)), nil
+func (n *Node) Finalize(ctx context.Context, by string) (*fsmpb.Result, error) {
+	// Below the floor, the nodes report no higher level.
+	if n.isBelowFloor() {
+		if _, err := n.raiseLevel(ctx, by, n.deps.floor); err != nil {
+			return nil, err
 		}
+	}
+	return n.raiseLevel(ctx, by, 0)
+}
+
+// raiseLevel is like Finalize, but stops at the level upTo, unless that is 0.
+func (n *Node) raiseLevel(ctx context.Context, by string, upTo uint32) (result *fsmpb.Result, err error) {
+	err = n.onLeader(ctx, func(ctx context.Context, c clusterpb.PeerClient) (*clusterpb.Outcome, error) {
+		reply, err := c.Finalize(ctx, &clusterpb.FinalizeRequest{By: by, UpTo: upTo})
 		result = reply.GetResult()
 		return reply.GetOutcome(), err
 	}, func(ctx context.Context) error {
 		var err error
-		result, err = n.finalizeAsLeader(ctx, by)
+		result, err = n.finalizeAsLeader(ctx, by, upTo)
 		return err
 	})
 	if err == nil {
@@ -66,14 +72,14 @@ func (n *Node) Finalize(ctx context.Context, by string) (result *fsmpb.Result, e
 }
 
 // finalizeAsLeader holds the membership, so that no node joins during the check.
-func (n *Node) finalizeAsLeader(ctx context.Context, by string) (*fsmpb.Result, error) {
+func (n *Node) finalizeAsLeader(ctx context.Context, by string, upTo uint32) (*fsmpb.Result, error) {
 	rt := n.rt.Load()
 	if rt == nil || rt.raft.State() != raft.Leader {
 		return nil, errNotLeader
 	}
 	n.membership.changing.Lock()
 	defer n.membership.changing.Unlock()
-	level, lacking := n.commonLevel(ctx, rt)
+	level, lacking := n.commonLevel(ctx, rt, upTo)
 	if st := n.State(); level <= st.FeatureLevel() {
 		return &fsmpb.Result{Index: st.LevelIndex(), Unchanged: true}, nil
 	}
@@ -87,13 +93,16 @@ func (n *Node) finalizeAsLeader(ctx context.Context, by string) (*fsmpb.Result, 
 	return rt.proposer.submit(ctx, body)
 }
 
-// commonLevel returns the highest level that any server supports, and the servers that
-// do not support it.
-func (n *Node) commonLevel(ctx context.Context, rt *runtime) (level uint32, lacking []string) {
+// commonLevel returns the highest level that any server supports, limited to upTo unless that is 0,
+// and the servers that do not support it.
+func (n *Node) commonLevel(ctx context.Context, rt *runtime, upTo uint32) (level uint32, lacking []string) {
 	servers := rt.servers()
 	infos := n.probeAll(ctx, rt, servers)
 	for _, info := range infos {
 		level = max(level, supportedLevel(info))
+	}
+	if upTo > 0 {
+		level = min(level, upTo)
 	}
 	for _, s := range servers {
 		switch info := infos[string(s.ID)]; {
@@ -121,14 +130,14 @@ func (n *Node) autoFinalize(ctx context.Context) error {
 				since = time.Time{}
 				continue
 			}
-			level, lacking := n.commonLevel(ctx, rt)
+			level, lacking := n.commonLevel(ctx, rt, 0)
 			switch {
 			case len(lacking) > 0 || level <= n.State().FeatureLevel():
 				since = time.Time{}
 			case since.IsZero():
 				since = time.Now()
 			case time.Since(since) >= n.cfg.FinalizeAfter:
-				if _, err := n.finalizeAsLeader(ctx, "cluster"); err != nil {
+				if _, err := n.finalizeAsLeader(ctx, "cluster", 0); err != nil {
 					n.log.Warn("cannot raise the feature level, retrying", "error", err)
 				}
 			}

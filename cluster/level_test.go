@@ -18,6 +18,7 @@ import (
 func TestFinalize(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		sites := newSites(t, 4, func(i int, c *Config, d *Deps) {
+			d.floor = fsm.BaseLevel
 			c.BootstrapExpect = 3
 			if i == 3 {
 				c.BootstrapExpect = 0
@@ -74,6 +75,7 @@ func TestFinalizeInTime(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		s := newSites(t, 1, func(_ int, c *Config, d *Deps) {
 			c.Membership, d.supports = 20*time.Millisecond, fsm.BaseLevel
+			d.floor = fsm.BaseLevel
 		})[0]
 		n := s.up()
 		awaitReady(t, s)

@@ -276,7 +276,7 @@ func (k *timekeeper) explain(v timeVerdict) string {
 // rewindAdvice names the commands that rewind the log time.
 func (k *timekeeper) rewindAdvice() string {
 	if k.n.State().FeatureLevel() < fsm.LevelTime {
-		return `upgrade all nodes, run "ecpctl cluster finalize", and then "ecpctl cluster rewind-time"`
+		return `upgrade all nodes, and then run "ecpctl cluster rewind-time"`
 	}
 	return `run "ecpctl cluster rewind-time"`
 }

@@ -250,7 +250,7 @@ func TestSingleNodeNamesTheCommand(t *testing.T) {
 }
 
 // A cluster that an earlier release has stamped with the future recovers through an upgrade.
-func TestFinalizeWithALogTimeInTheFuture(t *testing.T) {
+func TestUpgradeWithALogTimeInTheFuture(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		sites, clocks := clockedSites(t, 3, fsm.LevelTime-1)
 		stampFuture(t, sites, clocks)
@@ -261,11 +261,6 @@ func TestFinalizeWithALogTimeInTheFuture(t *testing.T) {
 		upAll(sites)
 		awaitReady(t, sites...)
 		n := sites[0].node
-		if _, err := n.Propose(t.Context(), putTenant("refused")); err == nil || !strings.Contains(err.Error(), "ecpctl cluster finalize") {
-			t.Errorf("got %v", err)
-		}
-		_, err := n.Finalize(t.Context(), "operator")
-		must(t, err)
 		proposeOnce(t, n, "after")
 		wantCorrectLogTime(t, n)
 	})

@@ -2,15 +2,12 @@ package cluster
 
 import (
 	"context"
-	"errors"
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
-// GatherTraffic is like Gather, for a query about live traffic. The error of a node that is too old
-// for such queries matches errors.ErrUnsupported.
+// GatherTraffic is like Gather, for a query about live traffic.
 func (n *Node) GatherTraffic(ctx context.Context, q *trafficpb.Query) (answers []*trafficpb.Answer, failed map[string]error) {
 	return gather(n, func(rt *runtime, serverID string) (*trafficpb.Answer, error) {
 		return n.queryTraffic(ctx, rt, serverID, q)
@@ -25,16 +22,7 @@ func (n *Node) queryTraffic(ctx context.Context, rt *runtime, serverID string, q
 	if err != nil {
 		return nil, err
 	}
-	if reply.Traffic != nil && q.GetRequests() != nil && reply.Traffic.GetRequests() == nil {
-		return nil, errors.ErrUnsupported // the node ignored a field that it does not know
-	}
-	if reply.Traffic != nil {
-		return reply.Traffic, nil
-	}
-	if err := errorOf(reply.Outcome); err != nil && reply.Outcome.GetCode() != string(fsm.CodeInvalid) {
-		return nil, err
-	}
-	return nil, errors.ErrUnsupported // an older node sees an empty query
+	return reply.GetTraffic(), errorOf(reply.GetOutcome())
 }
 
 func (n *Node) answerTraffic(q *trafficpb.Query) *trafficpb.Answer {

@@ -587,7 +587,7 @@ type Seed struct {
 	ServerId string                 `protobuf:"bytes,1,opt,name=server_id,json=serverId,proto3" json:"server_id,omitempty"`
 	// Advertised host and Raft port.
 	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	// As in NodeInfo.
+	// The highest feature level that its binary supports.
 	SupportedLevel uint32 `protobuf:"varint,40,opt,name=supported_level,json=supportedLevel,proto3" json:"supported_level,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -1198,7 +1198,7 @@ type NodeInfo struct {
 	// The recoveries that its data has gone through, oldest first.
 	Recoveries []string `protobuf:"bytes,30,rep,name=recoveries,proto3" json:"recoveries,omitempty"`
 	// The highest feature level that its binary supports; 0 from those that know
-	// of none: 1.
+	// of none: 1. While its cluster is below the floor, a node names the floor.
 	SupportedLevel uint32 `protobuf:"varint,40,opt,name=supported_level,json=supportedLevel,proto3" json:"supported_level,omitempty"`
 	// It takes no part in Raft: its disk failed or hangs.
 	OutOfRaft bool `protobuf:"varint,33,opt,name=out_of_raft,json=outOfRaft,proto3" json:"out_of_raft,omitempty"`
@@ -1995,7 +1995,7 @@ type JoinRequest struct {
 	Address  string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
 	// Set once the request has been passed on.
 	Forwarded bool `protobuf:"varint,3,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
-	// As in NodeInfo.
+	// The highest feature level that its binary supports.
 	SupportedLevel uint32 `protobuf:"varint,40,opt,name=supported_level,json=supportedLevel,proto3" json:"supported_level,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2248,7 +2248,10 @@ func (x *VoteRequest) GetWilling() bool {
 type FinalizeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Subject of the caller.
-	By            string `protobuf:"bytes,1,opt,name=by,proto3" json:"by,omitempty"`
+	By string `protobuf:"bytes,1,opt,name=by,proto3" json:"by,omitempty"`
+	// The level at which to stop; 0: the highest that any server supports. It keeps a late request
+	// for the floor from finalizing the whole upgrade.
+	UpTo          uint32 `protobuf:"varint,2,opt,name=up_to,json=upTo,proto3" json:"up_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2288,6 +2291,13 @@ func (x *FinalizeRequest) GetBy() string {
 		return x.By
 	}
 	return ""
+}
+
+func (x *FinalizeRequest) GetUpTo() uint32 {
+	if x != nil {
+		return x.UpTo
+	}
+	return 0
 }
 
 // Outcome is empty when it is done, else a coded refusal.
@@ -3214,9 +3224,10 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\x02on\x18\x01 \x01(\bR\x02on\x12\x1b\n" +
 	"\twithin_ms\x18\x02 \x01(\x03R\bwithinMs\"'\n" +
 	"\vVoteRequest\x12\x18\n" +
-	"\awilling\x18\x01 \x01(\bR\awilling\"!\n" +
+	"\awilling\x18\x01 \x01(\bR\awilling\"6\n" +
 	"\x0fFinalizeRequest\x12\x0e\n" +
-	"\x02by\x18\x01 \x01(\tR\x02by\"5\n" +
+	"\x02by\x18\x01 \x01(\tR\x02by\x12\x13\n" +
+	"\x05up_to\x18\x02 \x01(\rR\x04upTo\"5\n" +
 	"\aOutcome\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\"_\n" +
