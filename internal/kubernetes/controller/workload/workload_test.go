@@ -73,7 +73,7 @@ func TestGolden(t *testing.T) {
 	check(t, err)
 	if text != string(want) {
 		t.Errorf("the objects differ from %s. Changing the pod template restarts the proxies of all Gateways. "+
-			"If that is intended, run this test with -update, and say so in docs/reference/upgrade-actions.md", golden)
+			"If that is intended, run this test with -update, and add an upgrade step to CHANGELOG.md", golden)
 	}
 }
 
