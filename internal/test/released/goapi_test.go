@@ -1,24 +1,20 @@
 package released_test
 
 import (
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/org/envoy-control-plane/internal/test/released"
 )
 
-// TestReleasedJSONTags checks the struct tags of the Go client, which apidiff ignores.
-func TestReleasedJSONTags(t *testing.T) {
-	for name, path := range map[string]string{
-		"client.txt": "github.com/org/envoy-control-plane/api/client",
-		"wire.txt":   "github.com/org/envoy-control-plane/api/wire",
-	} {
-		facts, err := released.GoAPI(t.Context(), path)
+// TestReleasedGoAPI checks the names, signatures and struct tags of the two packages that users import.
+func TestReleasedGoAPI(t *testing.T) {
+	var all []string
+	for _, name := range []string{"client", "wire"} {
+		facts, err := released.GoAPI(t.Context(), "github.com/org/envoy-control-plane/api/"+name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		facts = slices.DeleteFunc(facts, func(fact string) bool { return !strings.Contains(fact, `json:"`) })
-		released.Check(t, "interfaces/"+name, facts)
+		all = append(all, facts...)
 	}
+	released.Check(t, "interfaces/client.txt", all)
 }
