@@ -251,14 +251,6 @@ func TestConsoleHistory(t *testing.T) {
 	b.focusIsOn("^Revision 13 restores revision 3")
 	b.lacks("with findings") // the preview has shown them all
 
-	b.does("respond as an older node", `(() => {
-		const real = fetch;
-		window.fetch = (url, init) => {
-			const unknown = /&(outcomes|impact)=/.exec(url)?.[1];
-			return unknown ? Promise.resolve(Response.json({errors: [{path: "query." + unknown}]}, {status: 400})) : real(url, init);
-		};
-		return "";
-	})()`)
 	b.activateByTouch("Configuration")
 	b.sees("cluster", "shop.example.com")
 	b.picture("console-configuration")
@@ -266,8 +258,8 @@ func TestConsoleHistory(t *testing.T) {
 	b.sees("cluster_name: envoy_control_plane")
 	b.does("not look for that cluster", `/cluster envoy_control_plane|does not exist/.exec(document.body.innerText)?.[0] ?? ""`)
 	b.press("History")
-	b.shows("tbody", "^(?!.*(undone by|Roll back to 2 )).*try a filter.* Rejected")
+	b.shows("tbody", "^(?!.*Roll back to 2 ).*try a filter.* Rejected")
 	b.press("5")
-	b.shows(".change-summary", "^(?!.*stay the same).*add site 5 .*added document HTTPRoute/default/site-5")
+	b.shows(".change-summary", "add site 5 .*added document HTTPRoute/default/site-5")
 	b.picture("console-history-revision")
 }

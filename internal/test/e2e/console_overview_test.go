@@ -318,13 +318,4 @@ func TestConsoleOverviewOfOneFleet(t *testing.T) {
 	b.press("Cluster")
 	b.shows("h1", "^Cluster$")
 	b.sees("not compared") // a single node
-
-	b.does("respond as an older node", `(() => {
-		const real = fetch;
-		const refusal = () => Response.json({code: "unknown_path"}, {status: 404});
-		window.fetch = (url, init) => url.includes("proxy-groups") ? Promise.resolve(refusal()) : real(url, init);
-		return "";
-	})()`)
-	b.press("Overview")
-	b.sees("too old to count proxies", "leader")
 }

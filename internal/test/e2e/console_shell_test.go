@@ -95,8 +95,8 @@ func TestConsoleNavigation(t *testing.T) {
 	b.keys(kb.Enter)
 	b.does("keep the focus", `!document.querySelector(".chip") && document.querySelector("main :focus") ? "" : "lost"`)
 
-	t.Log("The old address of Machines works.")
-	b.does("open the old address", `location.hash = "#/default/agents", ""`)
+	t.Log("An address opens its page.")
+	b.does("open the address", `location.hash = "#/default/machines", ""`)
 	b.shows(".sidebar [aria-current=page]", "^Machines$")
 	b.sees("No machine has joined yet")
 

@@ -486,14 +486,6 @@ func TestConsoleOfManyFleets(t *testing.T) {
 
 	b.press("Secrets")
 	b.sees("has no encryption key")
-	b.does("answer as a node of an earlier version", `(() => {
-		const real = fetch;
-		const refusal = () => new Response('{"code": "invalid_parameter"}', {status: 400});
-		window.fetch = (url, init) => url.includes("order=") ? Promise.resolve(refusal()) : real(url, init);
-		return "";
-	})()`)
-	b.press("Fleets")
-	b.sees("shop-0999")
 }
 
 // TestConsoleOfServicesAndSecrets: who has written wrong endpoints or a wrong certificate sees what was there, and

@@ -8,16 +8,16 @@ import { link, parameters, setParameter } from "../client/route";
 import { Table } from "../components/table";
 import { Done } from "./done";
 import { outcomeOf, OutcomeView } from "./outcome";
-import { comparisonUrl, readComparison, readRevisions } from "./reads";
+import { comparisonUrl, readComparison } from "./reads";
 import { RevertDialog, type Undoable } from "./revert";
 import { ChangeSummary } from "./summary";
 import type { ComponentChildren } from "preact";
-import type { Fleet, Revision, RolloutList } from "../wire";
+import type { Fleet, Revision, RevisionList, RolloutList } from "../wire";
 
 export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
   const base = path("tenants", tenant, "fleets", fleet.name);
   const pages = usePages("");
-  const { data, error } = useData(query(base + "/revisions", { limit: 50, cursor: pages.cursor }), { fleet: fleet.name, read: readRevisions });
+  const { data, error } = useData<RevisionList>(query(base + "/revisions", { limit: 50, cursor: pages.cursor, outcomes: true }), { fleet: fleet.name });
   const rollouts = useData<RolloutList>(base + "/rollouts?limit=50", { fleet: fleet.name });
   const [undoing, setUndoing] = useState<Undoable>();
   const [result, setResult] = useState("");

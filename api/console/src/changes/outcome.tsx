@@ -29,7 +29,7 @@ function failure(cause: string | undefined, reason?: string): Outcome {
   return { state: "Failed", text: failures[cause ?? ""] ?? "Failed", reason, failed: true };
 }
 
-/** The fleet keeps only its recent rollouts, and an older node sends no outcomes, so either may be missing. */
+/** The fleet keeps only its recent rollouts, so the rollout may be missing. */
 export function outcomeOf(fleet: Fleet, { revision, outcome, undone }: Revision, rollout?: Rollout): Outcome {
   if (undone) {
     const gone = { gone: true, undoneBy: undone.revision };

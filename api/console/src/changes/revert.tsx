@@ -31,9 +31,9 @@ interface Plan {
   write?: (probe: string) => Promise<{ outcome: string; notices?: FieldError[] }>;
 }
 
-/** Returns the revision or version that the change's rollback restores, or 0 if an older node does not say. */
+/** Returns the revision or version that the change's rollback restores, or 0 if there is none. */
 function restored(change: Undoable): number {
-  return change.revert_to ?? (change.kind === "revision" ? Number(change.name) - 1 : 0);
+  return change.revert_to ?? 0;
 }
 
 function action(change: Undoable): string {

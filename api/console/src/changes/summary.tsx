@@ -11,7 +11,7 @@ import { OriginList, type Origins } from "./origins";
 /** A dry run, or the difference between two revisions. */
 export type Preview = Effects &
   Partial<Pick<Changed, "changed" | "documents" | "warnings" | "notices">> & {
-    /** Set if the effect on sites was not computed, as for endpoints or by an older node. */
+    /** Set if the effect on sites was not computed, as for endpoints. */
     sitesUnknown?: boolean;
   };
 

@@ -9,15 +9,12 @@ import type { FieldError } from "../wire";
 /** The codes of the refusals that probe=off overrides. */
 const refusals = ["backend_unreachable", "protection_removed", "traffic_removed"];
 
-/** The codes of the findings of older nodes, which do not mark them. */
-const findingCodes = [...refusals, "backend_suspect", "backend_failing", "no_probe", "redirect_loop", "reverted_before"];
-
 /** The findings of the last write. They outlive its form, because the console then opens another page. */
 const written = signal<FieldError[]>([]);
 
 /** Shows the findings in the response to a write. */
 export function showFindings({ notices = [] }: { notices?: FieldError[] }) {
-  written.value = notices.filter((n) => n.finding || findingCodes.includes(n.code ?? ""));
+  written.value = notices.filter((n) => n.finding);
 }
 
 export function isProbeRefusal(e: unknown): boolean {
@@ -27,21 +24,13 @@ export function isProbeRefusal(e: unknown): boolean {
 /** Sends a change with a value for the parameter probe, and returns the notices of the response. */
 type Write = (probe: string) => Promise<FieldError[] | undefined>;
 
-/** Behind a load balancer, the write may reach an older node than the one that has served the page. */
-function withoutProbeForOlderNodes(write: Write, probe: string) {
-  return write(probe).catch((e) => {
-    if (e instanceof Problem && e.errors.some((m) => m.path === "query.probe")) return write("");
-    throw e;
-  });
-}
-
 /**
  * Returns a function that writes unless there are findings, and the question to show if there are.
  * change identifies the content of the write: the question disappears when that differs. ready enables its button.
  */
 export function useProbedWrite(change: string, ready: boolean, write: Write) {
   const [refused, setRefused] = useState<{ change: string; findings: FieldError[] }>();
-  const attempt = async (probe: string) => showFindings({ notices: await withoutProbeForOlderNodes(write, probe) });
+  const attempt = async (probe: string) => showFindings({ notices: await write(probe) });
   const apply = async () => {
     setRefused(undefined);
     try {

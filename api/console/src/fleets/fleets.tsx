@@ -1,5 +1,5 @@
 // The fleets of a tenant, those that need somebody first.
-import { get, path, Problem, query } from "../client/api";
+import { path, query } from "../client/api";
 import { FleetHealth, MissingMetrics, MissingNodes, rates, severity, useLive } from "../components/health";
 import { useData } from "../client/live";
 import { backendName } from "./names";
@@ -15,22 +15,11 @@ const pageSize = 50;
 /** Reports whether a change is on its way to proxies. That it has proved itself is not always an event. */
 export function changes(f: Fleet): boolean { return f.state === "Progressing" && f.connected > 0; }
 
-// Nodes of earlier versions may answer while a cluster is updated. They list fleets only by name.
-export async function readFleets(url: string, signal: AbortSignal): Promise<FleetList> {
-  try {
-    return await get(url, signal);
-  } catch (e) {
-    if (!(e instanceof Problem) || e.code !== "invalid_parameter") throw e;
-    const { items } = await get<FleetList>(url.replace(/\?.*/, "?limit=1000"), signal);
-    return { items };
-  }
-}
-
 export function Fleets({ tenant }: { tenant: string }) {
   useTitle("Fleets");
   const search = searched(), pages = usePages(search);
   const url = query(path("tenants", tenant, "fleets"), { search, order: "attention", limit: pageSize, cursor: pages.cursor });
-  const { data, error } = useData<FleetList>(url, { busy: ({ items }) => items.some(changes), read: readFleets });
+  const { data, error } = useData<FleetList>(url, { busy: ({ items }) => items.some(changes) });
   const names = data?.items.slice(0, pageSize).map((f) => f.name).sort() ?? [], base = path("tenants", tenant, "traffic");
   const { data: live, error: noTraffic } = useLive<TrafficSummaries>(names.length ? query(base, { fleets: names.join(",") }) : "");
   const trafficOf = (f: Fleet) => live?.items.find((t) => t.fleet === f.name);

@@ -2,7 +2,7 @@
 import { useEffect } from "preact/hooks";
 import { hasRole, path, query } from "../client/api";
 import { NodeState } from "../cluster/cluster";
-import { changes, readFleets } from "../fleets/fleets";
+import { changes } from "../fleets/fleets";
 import { chosenKey, Figures, GroupChoice, GroupTable, noProxies, sum } from "./groups";
 import { MissingMetrics } from "../components/health";
 import { useData, type Data } from "../client/live";
@@ -25,7 +25,7 @@ export function Overview({ tenant }: { tenant: string }) {
   // The worst site comes first.
   const { data: sites } = useData<Sites>(query(path("tenants", tenant, "sites"), { limit: 1 }), { once: true, every: trafficMs });
   const fleetsURL = query(path("tenants", tenant, "fleets"), { order: "attention", limit: detailedFleets });
-  const fleets = useData<FleetList>(fleetsURL, { once: true, every: countsMs, read: readFleets });
+  const fleets = useData<FleetList>(fleetsURL, { once: true, every: countsMs });
   const awaitingApproval = fleets.data?.items.filter((f) => f.awaits_approval) ?? [];
   return (
     <main class="overview">
@@ -88,10 +88,7 @@ function Proxies({ tenant, fleets: { data: fleetList, error: fleetsError } }: { 
   const byFleet = useGroups(tenant, "fleet", "", rollingOut);
   const regrouped = useGroups(tenant, by === "fleet" || by === "label:" ? "" : by, fleet, rollingOut);
   const traffic = useTraffic(tenant, chosenFleets);
-  const error = byFleet.error ?? regrouped.error ?? fleetsError;
-  const failure = error?.code === "unknown_path"
-    ? <p class="trouble">This node is too old to count proxies. Finish the upgrade, or see <a href={link(tenant, "fleets")}>the list of fleets</a>.</p>
-    : <Trouble error={error} />;
+  const failure = <Trouble error={byFleet.error ?? regrouped.error ?? fleetsError} />;
   if (!byFleet.data || !fleetList) return <section aria-label="Proxies"><h2>Proxies</h2>{failure}</section>;
 
   const counted = new Map(byFleet.data.items.map((g) => [g.value, g]));
@@ -135,7 +132,7 @@ function useTraffic(tenant: string, fleets: Fleet[]): TrafficSummary[] {
 
 function HowToConnect({ tenant }: { tenant: string }) {
   if (!hasRole("operator", tenant)) return null;
-  return <><a href={link(tenant, "agents")}>Add a machine</a>, or generate an Envoy bootstrap file with <code>ecpctl bootstrap</code>.</>;
+  return <><a href={link(tenant, "machines")}>Add a machine</a>, or generate an Envoy bootstrap file with <code>ecpctl bootstrap</code>.</>;
 }
 
 function NoFleets({ tenant }: { tenant: string }) {

@@ -15,7 +15,7 @@ const shown = 4;
  */
 export function StatusCard({ tenant, failing, approvals = [] }: { tenant: string; failing: boolean; approvals?: string[] }) {
   const { data, error } = useData<Status>(query(path("status"), { tenant }), { every: 10_000, once: true });
-  if (error?.status === 404) return null; // an older node, or a tenant that the page reports as missing
+  if (error?.status === 404) return null; // the page itself reports a missing tenant
   return (
     <>
       <Announcement problems={data?.problems} />

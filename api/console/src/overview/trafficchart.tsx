@@ -18,7 +18,7 @@ function readTimeline(url: string, signal: AbortSignal): Promise<TrafficTimeline
   return get<TrafficTimeline>(url, signal).catch(() => undefined);
 }
 
-/** Shows nothing without metrics, or if the node is too old to sum them. */
+/** Shows nothing without metrics. */
 export function TrafficChart({ tenant }: { tenant: string }) {
   const url = path("tenants", tenant, "traffic", "timeline");
   const { data } = useData(url, { once: true, every: pollMs, read: readTimeline });
@@ -44,7 +44,7 @@ export function TrafficChart({ tenant }: { tenant: string }) {
       />
       <MissingNodes missing={data.missing} />
       {data.partial && !data.missing && (
-        <p class="hint">Some traffic is not included, because a node is too old or has reached its memory limit.</p>
+        <p class="hint">Some traffic is not included, because a node has reached its memory limit.</p>
       )}
       <Numbers times={intervals.map((x) => x.from)} lines={lines} />
     </section>

@@ -1,6 +1,6 @@
 // The route map of a fleet. It reads one page of routes, and annotates it with the live traffic.
 import { useEffect, useRef } from "preact/hooks";
-import { get, Problem, query } from "../client/api";
+import { query } from "../client/api";
 import { changesMap, failingClusters, routesPath, useClusters } from "../fleets/backends";
 import { branchesOf } from "./branches";
 import { GetStarted } from "../fleets/documents";
@@ -22,14 +22,6 @@ const columns = ["Listener", "Hostname", "Match", <>Cluster <small>(rates of all
 /** How often the figures of routes are read. Each read makes the node walk the fleet's configuration. */
 const refreshMs = 10_000;
 
-/** Behind a load balancer, an older node may respond, which cannot describe routes. */
-function readDescribed(url: string, signal: AbortSignal): Promise<RouteMap> {
-  return get<RouteMap>(url + "&describe=true", signal).catch((e) => {
-    if (e instanceof Problem && e.code === "invalid_parameter") return get<RouteMap>(url, signal);
-    throw e;
-  });
-}
-
 /** With site, the map has only that host. Otherwise, the figures of routes cover the shortest window. */
 export function Routes({ tenant, fleet, traffic, site }: { tenant: string; fleet: Fleet; traffic?: FleetTraffic; site?: { host: string; window: string } }) {
   const trace = useTrace(tenant, fleet.name), pin = trace.data?.route_map_ids?.at(-1);
@@ -40,8 +32,8 @@ export function Routes({ tenant, fleet, traffic, site }: { tenant: string; fleet
   if (traffic && !pages.depth && !document.activeElement?.closest(".graph")) first.current = failing;
   const unsorted = failing.some((name) => !first.current.includes(name));
 
-  const url = repeated(query(routesPath(tenant, fleet.name), { window: "30s", ...site, search, pin, limit: pageSize, cursor: pages.cursor }), "first", first.current);
-  const { data, error, reload } = useData<RouteMap>(url, { fleet: fleet.name, when: changesMap, read: readDescribed });
+  const url = repeated(query(routesPath(tenant, fleet.name), { window: "30s", ...site, search, pin, describe: true, limit: pageSize, cursor: pages.cursor }), "first", first.current);
+  const { data, error, reload } = useData<RouteMap>(url, { fleet: fleet.name, when: changesMap });
   const shown = useRef(data), map = shown.current = data ?? (error ? undefined : shown.current); // until the next page arrives
 
   const measured = !!traffic?.reporting_proxies && !!map?.listeners.some((l) => l.hosts.some((h) => h.routes.some((r) => r.metrics)));

@@ -61,7 +61,7 @@ function linkOf(tenant: string, x: Expiry): string {
   return link(tenant, x.kind === "proxy" ? "proxies" : "secrets", x.name);
 }
 
-/** Nothing where there are none, or where a node of an earlier version answers. */
+/** Shows nothing if the tenant has no automatic certificates. */
 function Renewed({ tenant }: { tenant: string }) {
   // That an order has ended is no event.
   const { data, reload } = useData<ManagedCertificateList>(path("tenants", tenant, "certificates") + "?limit=1000",

@@ -54,7 +54,7 @@ export interface Address {
 export interface Page {
   /** The PAGE of its address. */
   id: string;
-  /** Other values of PAGE that belong to it, such as one that an earlier release used. */
+  /** Other values of PAGE that belong to it, such as that of a form. */
   aliases?: string[];
   label: string;
   icon: LucideIcon;
@@ -89,7 +89,7 @@ export const groups: Group[] = [
     pages: [
       { id: "fleets", label: "Fleets", icon: Layers, view: Fleets, detail: FleetView },
       { id: "proxies", label: "Proxies", icon: Waypoints, view: ProxiesPage, detail: ProxyView },
-      { id: "machines", aliases: ["agents"], label: "Machines", icon: Server, view: Agents },
+      { id: "machines", label: "Machines", icon: Server, view: Agents },
       { id: "cluster", label: "Cluster", icon: Network, view: ClusterPage },
     ],
   },

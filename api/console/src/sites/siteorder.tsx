@@ -23,15 +23,3 @@ export function SiteHeading({ order, children }: { order: Order; children: strin
     </SortHeading>
   );
 }
-
-/** Behind a load balancer, an older node may respond. */
-export function CannotSort() {
-  return (
-    <p class="trouble" role="alert">
-      This node is too old to sort sites.{" "}
-      <button type="button" onClick={() => setParameter("order", "")}>
-        Show the worst first
-      </button>
-    </p>
-  );
-}

@@ -6,7 +6,7 @@ import { Badge, Command, count, few, Pager, Trouble, usePages, useTitle } from "
 import { link } from "../client/route";
 import { searched, SearchField } from "../components/search";
 import { Backends, Certificate, chosenWindow, duration, Gaps, percent, Protection, SiteHealth, siteName, WindowChoice } from "./siteparts";
-import { CannotSort, chosenOrder, SiteHeading } from "./siteorder";
+import { chosenOrder, SiteHeading } from "./siteorder";
 import { StatusCard } from "../overview/status";
 import { Streams, useStreams } from "./streams";
 import { Table } from "../components/table";
@@ -47,7 +47,7 @@ export function Sites({ tenant }: { tenant: string }) {
       {troubledStreams > 0 && sites.length > 0 && (
         <p><Badge state="degraded">{count(troubledStreams, "TCP, TLS or UDP route has", "TCP, TLS or UDP routes have")} problems</Badge>, listed below the sites.</p>
       )}
-      {order && error?.code === "invalid_parameter" ? <CannotSort /> : <Trouble error={error} />}
+      <Trouble error={error} />
       <MissingNodes missing={data?.missing} />
       {data?.truncated && <p><Badge state="absent">Some sites are not listed:</Badge> the configuration of {few(data.truncated)} is too large.</p>}
       {isNew && <NoSites tenant={tenant} operator={operator} />}

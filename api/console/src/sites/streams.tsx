@@ -13,9 +13,7 @@ const pageSize = 50;
 
 export function useStreams(tenant: string, search: string, pages: Pages): Data<StreamRoutes> {
   const url = query(path("tenants", tenant, "stream-routes"), { search, window: chosenWindow(), limit: pageSize, cursor: pages.cursor });
-  const read = useLive<StreamRoutes>(url);
-  // Behind a load balancer, an older node may respond.
-  return read.error?.code === "unknown_path" ? { ...read, error: undefined } : read;
+  return useLive<StreamRoutes>(url);
 }
 
 export function Streams({ tenant, streams: { data, error }, pages }: { tenant: string; streams: Data<StreamRoutes>; pages: Pages }) {
