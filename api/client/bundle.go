@@ -10,9 +10,6 @@ import (
 // Apply writes a change set, endpoints and secrets as one command: if any part is rejected, nothing
 // is written. fleet may be empty if the bundle has only endpoints and secrets. With
 // [ChangeOptions.Create], a missing fleet is created as part of the same command.
-//
-// The error code is unknown_path if the nodes are too old, and not_finalized if their upgrade has
-// not been finalized.
 func (c *Client) Apply(ctx context.Context, fleet string, b wire.Bundle, o ChangeOptions) (*wire.Applied, error) {
 	return c.sendBundle(ctx, "apply", fleet, b, o)
 }

@@ -80,7 +80,7 @@ func (c *Client) DeleteCertificate(ctx context.Context, name string) (*wire.Dele
 }
 
 // ReleaseCertificate is like [Client.DeleteCertificate], for a certificate that a fleet's site has
-// stopped using. Reverting or rolling back that change restores the renewal. Older nodes reject it.
+// stopped using. Reverting or rolling back that change restores the renewal.
 func (c *Client) ReleaseCertificate(ctx context.Context, name, fleet string) (*wire.Deleted, error) {
 	return send[wire.Deleted](ctx, c, http.MethodDelete, c.ofTenant("certificates", name), queryOf("released_by", fleet), nil)
 }

@@ -25,7 +25,7 @@ type ChangeOptions struct {
 	// Create makes a dry run treat a missing fleet as empty, and makes [Client.Apply] create it.
 	Create bool
 	// Probe is a mode such as [wire.ProbeReport] or [wire.ProbeRefuse]. It applies to
-	// change sets, bundles, reverts and [Client.PatchSite]. Older nodes reject it.
+	// change sets, bundles, reverts and [Client.PatchSite].
 	Probe string
 	// OmitGenerated lets a node leave generated resources out of Content if a document changes. It
 	// applies to bundles, [Client.PatchSite] and [Client.DeleteSite].
@@ -89,7 +89,7 @@ func (c *Client) GetResource(
 
 // GetCurrentResource returns a resource and the fleet's revision from a single read. Pass the revision
 // as [wire.ChangeSet.ExpectRevision] to write an edit back safely. The revision is also valid if the
-// error has [wire.CodeResourceNotFound]. The call fails on older nodes, which do not report it.
+// error has [wire.CodeResourceNotFound].
 func (c *Client) GetCurrentResource(ctx context.Context, fleet string, key wire.ResourceKey) (*wire.Resource, uint64, error) {
 	var header string
 	r := &request{method: http.MethodGet, path: c.resource(fleet, key)}
@@ -101,7 +101,7 @@ func (c *Client) GetCurrentResource(ctx context.Context, fleet string, key wire.
 	}
 	revision, parseErr := strconv.ParseUint(header, 10, 64)
 	if parseErr != nil {
-		return nil, 0, fmt.Errorf("the response has no valid %s header; upgrade the control plane nodes", wire.HeaderRevision)
+		return nil, 0, fmt.Errorf("the response has no valid %s header", wire.HeaderRevision)
 	}
 	return out, revision, err
 }

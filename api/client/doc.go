@@ -14,8 +14,8 @@
 // wire.CodeEpochChanged, because data that the client has seen may have been rolled back. The next
 // read adopts the new epoch.
 //
-// A client also works with older nodes. Nodes reject unknown parameters and fields, so an option is
-// sent only if it is set.
+// A client also works with the nodes of the previous release. Nodes reject unknown parameters and
+// fields, so an option is sent only if it is set.
 //
 // A Client is safe for concurrent use. The package interprets responses by status and error code,
 // never by message text.

@@ -12,7 +12,6 @@ import (
 
 // PutEndpointsIfVersion is like [Client.PutEndpoints], but fails with [wire.CodeRevisionConflict]
 // unless the endpoints have the given version. [wire.VersionNone] requires that they do not exist.
-// Older nodes reject the request.
 func (c *Client) PutEndpointsIfVersion(
 	ctx context.Context, service, version string, assignment json.RawMessage,
 ) (*wire.EndpointsWritten, error) {

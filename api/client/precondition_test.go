@@ -31,7 +31,7 @@ func TestGetCurrentResource(t *testing.T) {
 	}
 }
 
-func TestGetCurrentResourceFromOlderNode(t *testing.T) {
+func TestGetCurrentResourceWithoutRevision(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, `{"type":"cluster","name":"a"}`)
 	}))
@@ -40,8 +40,8 @@ func TestGetCurrentResourceFromOlderNode(t *testing.T) {
 	must(t, err)
 	defer c.Close()
 	_, _, err = c.GetCurrentResource(t.Context(), "edge", wire.ResourceKey{Type: "cluster", Name: "a"})
-	if err == nil || !strings.Contains(err.Error(), "upgrade") {
-		t.Errorf("got %v, want advice to upgrade", err)
+	if err == nil || !strings.Contains(err.Error(), wire.HeaderRevision) {
+		t.Errorf("got %v, want an error that names the header", err)
 	}
 }
 

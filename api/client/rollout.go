@@ -15,7 +15,7 @@ func (c *Client) GetRollout(ctx context.Context, fleet string) (*wire.Rollout, e
 }
 
 // GetRolloutOf returns the rollout of a revision, or the error no_rollout if it has none or that is no
-// longer kept. Older nodes refuse the request; use [Client.Rollouts] then.
+// longer kept.
 func (c *Client) GetRolloutOf(ctx context.Context, fleet string, revision uint64) (*wire.Rollout, error) {
 	return fetch[wire.Rollout](ctx, c, c.ofTenant("fleets", fleet, "rollout"), queryOf("revision", strconv.FormatUint(revision, 10)))
 }

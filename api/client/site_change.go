@@ -17,7 +17,7 @@ type SiteOptions struct {
 	KeepCertificate bool
 }
 
-// PatchSite creates or updates a site. The error code is unknown_path if the nodes are too old.
+// PatchSite creates or updates a site.
 func (c *Client) PatchSite(ctx context.Context, fleet, host string, in wire.SitePatch, o SiteOptions) (*wire.SiteChanged, error) {
 	return c.changeSite(ctx, http.MethodPatch, fleet, host, in, o)
 }
@@ -39,8 +39,7 @@ type SiteSetOptions struct {
 	Prune bool
 }
 
-// PutSites gives the listed sites exactly the listed settings, in one revision. The error code is
-// unknown_path if the nodes are too old.
+// PutSites gives the listed sites exactly the listed settings, in one revision.
 func (c *Client) PutSites(ctx context.Context, fleet string, in wire.SiteSet, o SiteSetOptions) (*wire.SitesChanged, error) {
 	return c.sendSites(ctx, http.MethodPut, c.ofTenant("fleets", fleet, "sites"), in, o)
 }

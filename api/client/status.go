@@ -19,8 +19,7 @@ type ProblemsOptions struct {
 	Probe bool
 }
 
-// Problems returns everything that is wrong. It needs no quorum. The error code is unknown_path if the
-// node is too old.
+// Problems returns everything that is wrong. It needs no quorum.
 func (c *Client) Problems(ctx context.Context, o ProblemsOptions) (*wire.Status, error) {
 	query := queryOf("tenant", o.Tenant)
 	for _, item := range o.Ignore {
