@@ -15,21 +15,44 @@ import (
 	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
+// The requests that write a bundle, and a change set alone.
+const (
+	applyRequest  = "POST /tenants/default/apply"
+	changeRequest = "POST /tenants/default/fleets/edge/changes"
+)
+
 // fleetEdge answers apply's requests about an existing fleet.
 func fleetEdge(s *canned) {
 	s.on("GET /tenants/default/fleets/edge", 200, wire.Fleet{Name: "edge", Revision: 12})
-	s.on("POST /tenants/default/fleets/edge/changes", 201, wire.Changed{
-		Revision: 13, Index: 40, Changed: []wire.Change{{Op: wire.OpAdded, Type: "cluster", Name: "web"}},
+	s.on(applyRequest, 201, wire.Applied{Change: addedWeb()})
+	s.onFunc("GET /tenants/default/fleets/edge/rollout", func(w http.ResponseWriter, _ *http.Request, _ []byte) {
+		problem(w, wire.CodeNoRollout)
 	})
 }
 
-func changeSetOf(t *testing.T, s *canned) (set struct {
+// separateWrites is like fleetEdge, but refuses every bundle as too large.
+func separateWrites(s *canned) {
+	fleetEdge(s)
+	s.onFunc(applyRequest, func(w http.ResponseWriter, _ *http.Request, _ []byte) {
+		problem(w, wire.CodeBodyTooLarge)
+	})
+	s.on("POST /tenants/default/diff", 200, wire.Applied{})
+	s.on("GET /tenants/default/sources", 200, wire.List[wire.Source]{})
+	s.on(changeRequest, 201, addedWeb())
+}
+
+func addedWeb() *wire.Changed {
+	return &wire.Changed{Revision: 13, Index: 40, Changed: []wire.Change{{Op: wire.OpAdded, Type: "cluster", Name: "web"}}}
+}
+
+// changeSetOf returns the change set in the last request of a kind, such as applyRequest.
+func changeSetOf(t *testing.T, s *canned, request string) (set struct {
 	wire.ChangeSet
 	Names []string
 },
 ) {
 	t.Helper()
-	body := s.body("POST /tenants/default/fleets/edge/changes")
+	body := s.body(request)
 	if err := json.Unmarshal([]byte(body), &set.ChangeSet); err != nil {
 		t.Fatalf("%v in %s", err, body)
 	}
@@ -46,7 +69,7 @@ func changeSetOf(t *testing.T, s *canned) (set struct {
 func TestApplySendsEverythingWhereItBelongs(t *testing.T) {
 	t.Parallel()
 	s := newCanned(t)
-	fleetEdge(s)
+	separateWrites(s)
 	created := false
 	s.onFunc("GET /tenants/default/fleets/edge", func(w http.ResponseWriter, _ *http.Request, _ []byte) {
 		if !created {
@@ -73,17 +96,18 @@ func TestApplySendsEverythingWhereItBelongs(t *testing.T) {
 	r := ecpctl(t, s.url, extra, "apply", "-f", dir, "-f", "-", "--fleet", "edge", "-m", "why", "--expect-revision", "0").exits(cli.ExitDone)
 	r.prints("fleet edge created\n", "endpoints a/b put\n", "fleet edge: revision 13, 1 change\n", "  added  cluster  web\n")
 	want := strings.Join([]string{
-		"POST /tenants/default/apply", "POST /tenants/default/apply", // the preview and the write; older nodes know neither
+		applyRequest, "POST /tenants/default/diff", "POST /tenants/default/diff", // the preview, whole and in parts
+		applyRequest,
 		"GET /tenants/default/sources", // a source may follow the service
 		"GET /tenants/default/fleets/edge",
-		"POST /tenants/default/fleets/edge/changes", // the dry run
+		changeRequest, // the dry run
 		"PUT /tenants/default/fleets/edge",
-		"PUT /tenants/default/endpoints/a%2Fb", "POST /tenants/default/fleets/edge/changes",
+		"PUT /tenants/default/endpoints/a%2Fb", changeRequest,
 	}, "\n")
 	if s.order() != want {
 		t.Errorf("asked\n%s\nwant\n%s", s.order(), want)
 	}
-	set := changeSetOf(t, s)
+	set := changeSetOf(t, s, changeRequest)
 	if got := strings.Join(set.Names, " "); got != "a1 a2 b1 b2 b3 in" {
 		t.Errorf("sent %s", got)
 	}
@@ -98,8 +122,8 @@ func TestApplySendsEverythingWhereItBelongs(t *testing.T) {
 func TestApplyLeavesEndpointsAloneWhenTheRestIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newCanned(t)
-	fleetEdge(s)
-	s.onFunc("POST /tenants/default/fleets/edge/changes", func(w http.ResponseWriter, r *http.Request, _ []byte) {
+	separateWrites(s)
+	s.onFunc(changeRequest, func(w http.ResponseWriter, r *http.Request, _ []byte) {
 		if r.URL.Query().Get("dry_run") != "true" {
 			t.Error("it was not tried first")
 		}
@@ -116,7 +140,7 @@ func TestMistakesAreFoundInTheFiles(t *testing.T) {
 	t.Parallel()
 	s := newCanned(t)
 	fleetEdge(s)
-	s.onFunc("POST /tenants/default/fleets/edge/changes", func(w http.ResponseWriter, _ *http.Request, _ []byte) {
+	s.onFunc(applyRequest, func(w http.ResponseWriter, _ *http.Request, _ []byte) {
 		problem(
 			w, wire.CodeInvalid,
 			wire.FieldError{Path: "upsert[2].filter_chains[0].name", Detail: "unknown field"},
@@ -177,9 +201,9 @@ func TestEveryFileThatCannotBeReadIsNamed(t *testing.T) {
 func TestApplyOfEndpointsAloneNeedsNoFleet(t *testing.T) {
 	t.Parallel()
 	s := newCanned(t)
-	s.on("PUT /tenants/default/endpoints/web", 200, wire.EndpointsWritten{
+	s.on(applyRequest, 200, wire.Applied{Endpoints: []wire.EndpointsWritten{{
 		Service: "web", Unchanged: true, Warnings: []wire.FieldError{{Path: "endpoints[0]", Detail: "odd"}},
-	})
+	}}})
 	in := "{\"@type\": " + envoyfile.TypeEndpoints + ", cluster_name: web}"
 	ecpctl(t, s.url, in, "apply", "-f", "-", "--wait").exits(cli.ExitDone).
 		prints("endpoints web: no difference").
@@ -192,12 +216,12 @@ func TestPruneReplaces(t *testing.T) {
 	fleetEdge(s)
 	in := "\"@type\": " + envoyfile.TypeCluster + "\nname: web\n"
 	ecpctl(t, s.url, in, "apply", "-f", "-", "--fleet", "edge", "--prune").exits(cli.ExitDone)
-	if set := changeSetOf(t, s); set.Mode != wire.ModeReplace || set.ExpectRevision != nil {
+	if set := changeSetOf(t, s, applyRequest); set.Mode != wire.ModeReplace || set.ExpectRevision != nil {
 		t.Errorf("sent %+v", set.ChangeSet)
 	}
-	s.onFunc("POST /tenants/default/fleets/edge/changes", func(w http.ResponseWriter, r *http.Request, _ []byte) {
+	s.onFunc(applyRequest, func(w http.ResponseWriter, r *http.Request, _ []byte) {
 		if r.URL.Query().Get("force") == "true" {
-			reply(w, 200, wire.Changed{Revision: 13})
+			reply(w, 200, wire.Applied{Change: &wire.Changed{Revision: 13}})
 			return
 		}
 		problem(w, wire.CodeWouldEmpty)
@@ -217,9 +241,10 @@ func TestApplyAsJSON(t *testing.T) {
 		t.Errorf("printed %s", r.out)
 	}
 	// -o json also prints what was written before a refusal.
+	separateWrites(s)
 	s.on("PUT /tenants/default/endpoints/web", 201, wire.EndpointsWritten{Service: "web"})
 	n := 0
-	s.onFunc("POST /tenants/default/fleets/edge/changes", func(w http.ResponseWriter, _ *http.Request, _ []byte) {
+	s.onFunc(changeRequest, func(w http.ResponseWriter, _ *http.Request, _ []byte) {
 		if n++; n == 1 {
 			reply(w, 200, wire.Changed{DryRun: true})
 			return
@@ -326,11 +351,13 @@ func TestDryRunShowsTheDifferences(t *testing.T) {
 	t.Parallel()
 	s := newCanned(t)
 	fleetEdge(s)
-	s.onFunc("POST /tenants/default/fleets/edge/changes", func(w http.ResponseWriter, r *http.Request, _ []byte) {
-		if q := r.URL.Query(); q.Get("dry_run") != "true" || q.Get("content") != "true" {
+	preview := func(w http.ResponseWriter, r *http.Request, _ []byte) {
+		q := r.URL.Query()
+		isDryRun := q.Get("dry_run") == "true" || strings.HasSuffix(r.URL.Path, "/diff")
+		if !isDryRun || q.Get("content") != "true" {
 			t.Errorf("asked with %v", q)
 		}
-		reply(w, 200, wire.Changed{
+		changed := &wire.Changed{
 			Revision: 12, DryRun: true, Affected: &wire.Affected{Connected: 1},
 			ImpactTotal: 5, Impact: []wire.Impact{
 				{Site: "a.test", Rule: "/api", Detail: "login removed", RequestsPerSecond: new(41.0)},
@@ -346,8 +373,11 @@ func TestDryRunShowsTheDifferences(t *testing.T) {
 				{Op: wire.OpRemoved, Type: "route", Name: "old", Before: json.RawMessage(`{"name":"old"}`)},
 			},
 			Warnings: []wire.FieldError{{Path: "upsert[0].name", Detail: "odd"}},
-		})
-	})
+		}
+		reply(w, 200, wire.Applied{Change: changed, Endpoints: []wire.EndpointsWritten{{Service: "web"}}})
+	}
+	s.onFunc(applyRequest, preview)
+	s.onFunc("POST /tenants/default/diff", preview)
 	in := "\"@type\": " + envoyfile.TypeCluster + "\nname: web\n---\n{\"@type\": " + envoyfile.TypeEndpoints + ", cluster_name: web}\n"
 	for _, args := range [][]string{{"apply", "--dry-run"}, {"diff"}} {
 		r := ecpctl(t, s.url, in, append(args, "-f", "-", "--fleet", "edge")...).exits(cli.ExitDone)
@@ -371,16 +401,15 @@ func TestDryRunShowsTheDifferences(t *testing.T) {
 func TestARefusedChangeLeavesNoFleet(t *testing.T) {
 	t.Parallel()
 	s := newCanned(t)
+	separateWrites(s)
 	s.onFunc("GET /tenants/default/fleets/edge", func(w http.ResponseWriter, _ *http.Request, _ []byte) { problem(w, wire.CodeFleetNotFound) })
-	s.onFunc("POST /tenants/default/fleets/edge/changes", func(w http.ResponseWriter, r *http.Request, _ []byte) {
+	s.onFunc(changeRequest, func(w http.ResponseWriter, r *http.Request, _ []byte) {
 		if q := r.URL.Query(); q.Get("dry_run") != "true" || q.Get("create") != "true" {
 			t.Errorf("asked with %v", q)
 		}
 		problem(w, wire.CodeInvalidResource, wire.FieldError{Path: "upsert[0].name", Detail: "too short"})
 	})
-	for _, verb := range []string{"apply", "diff"} {
-		ecpctl(t, s.url, "{\"@type\": "+envoyfile.TypeCluster+"}\n", verb, "-f", "-", "--fleet", "edge").exits(cli.ExitFailed).complains("name: too short")
-	}
+	ecpctl(t, s.url, "{\"@type\": "+envoyfile.TypeCluster+"}\n", "apply", "-f", "-", "--fleet", "edge").exits(cli.ExitFailed).complains("name: too short")
 	if strings.Contains(s.order(), "PUT") {
 		t.Errorf("asked\n%s", s.order())
 	}
@@ -399,7 +428,7 @@ func TestApplyToALargeFleet(t *testing.T) {
 			fmt.Fprintf(&in, "{\"@type\": %q, \"name\": %q}\n", envoyfile.TypeCluster, name)
 			answer.Changed[i] = wire.Change{Op: wire.OpUpdated, Type: "cluster", Name: name}
 		}
-		s.on("POST /tenants/default/fleets/edge/changes", 201, answer)
+		s.on(applyRequest, 201, wire.Applied{Change: &answer})
 		return testing.AllocsPerRun(1, func() {
 			ecpctl(t, s.url, in.String(), "apply", "-f", "-", "--fleet", "edge").exits(cli.ExitDone).
 				prints(fmt.Sprintf("fleet edge: revision 13, %d changes\n", clusters))

@@ -24,13 +24,6 @@ func TestWhoamiExplainsEmailBindings(t *testing.T) {
 	whoami("email: o'neil@example.com (not verified")
 }
 
-func TestEmailBindingOnOlderNodes(t *testing.T) {
-	s := newCanned(t)
-	s.on("PUT /bindings/ann", 400, wire.Problem{Code: wire.CodeUnknownField, Errors: []wire.FieldError{{Path: "email"}}})
-	ecpctl(t, s.url, "", "bindings", "put", "ann", "--email", "ann@example.com", "--role", "viewer").
-		exits(cli.ExitFailed).complains("upgrade the nodes")
-}
-
 func TestLargeTokenBehindAReverseProxy(t *testing.T) {
 	s := newCanned(t)
 	s.onFunc("GET /whoami", func(w http.ResponseWriter, _ *http.Request, _ []byte) { w.WriteHeader(http.StatusBadRequest) })

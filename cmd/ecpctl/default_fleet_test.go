@@ -51,7 +51,7 @@ func TestContextFleet(t *testing.T) {
 	}
 	typed(t, "context set a --tenant default").exits(cli.ExitDone)
 	hasKey(false)
-	typed(t, "context set a --fleet shop").exits(cli.ExitDone).complains("older versions")
+	typed(t, "context set a --fleet shop").exits(cli.ExitDone)
 	hasKey(true)
 	typed(t, "context list").prints("FLEET", "shop")
 	for _, line := range fleetReads {

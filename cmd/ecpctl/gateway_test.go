@@ -122,34 +122,11 @@ func TestDocumentCommands(t *testing.T) {
 	edge("", "rollback --to 3").exits(cli.ExitDone).prints("added  document  HTTPRoute/default/shop")
 }
 
-func TestDocumentsOnOlderNodes(t *testing.T) {
-	t.Parallel()
-	s := newCanned(t)
-	s.on("GET /version", http.StatusOK, struct{}{})
-	check := func(want string) {
-		t.Helper()
-		for _, dryRun := range []string{"--dry-run=false", "--dry-run"} {
-			ecpctl(t, s.url, shopRoute+webEndpoints, "apply", "-f", "-", "--fleet", "edge", dryRun).exits(cli.ExitFailed).complains(want)
-		}
-		if strings.Contains(s.order(), "PUT") {
-			t.Errorf("a part of the input was written: %s", s.order())
-		}
-	}
-	check("older than ecpctl")
-	for code, want := range map[wire.Code]string{wire.CodeUnknownField: "older than ecpctl", wire.CodeNotFinalized: "not_finalized"} {
-		s.onFunc("POST /tenants/default/apply", func(w http.ResponseWriter, _ *http.Request, _ []byte) {
-			problem(w, code, wire.FieldError{Path: "documents"})
-		})
-		check(want)
-	}
-}
-
 func TestSeparateWritesRestrictSecrets(t *testing.T) {
 	t.Parallel()
 	const tenant = " /tenants/default/"
 	s := newCanned(t)
-	fleetEdge(s)
-	s.on("POST"+tenant+"diff", http.StatusOK, wire.Applied{})
+	separateWrites(s)
 	s.onFunc("POST"+tenant+"apply", func(w http.ResponseWriter, _ *http.Request, body []byte) {
 		if strings.Contains(string(body), `"documents"`) {
 			problem(w, wire.CodeBodyTooLarge)

@@ -25,7 +25,7 @@ var missingVerbs = map[string]string{
 // nouns returns the top-level commands that are not known to be something else.
 func nouns(root *cobra.Command) []*cobra.Command {
 	return slices.DeleteFunc(slices.Clone(root.Commands()), func(c *cobra.Command) bool {
-		return c.Hidden || slices.Contains(strings.Fields(actions), c.Name())
+		return slices.Contains(strings.Fields(actions), c.Name())
 	})
 }
 
@@ -268,7 +268,7 @@ func TestHelpStartsWithSites(t *testing.T) {
 	for line := range strings.Lines(first) {
 		names = append(names, strings.Fields(line)[0])
 	}
-	if got := strings.Join(names, " "); got != "console explain expose logs sites status top" || strings.Contains(groups, "  certs ") {
+	if got := strings.Join(names, " "); got != "console explain expose logs sites status top" {
 		t.Errorf("the help has\n%s", groups)
 	}
 	ecpctl(t, "", "", "--version").exits(cli.ExitDone).prints("ecpctl version ")

@@ -17,7 +17,7 @@ func TestImportAppliesWhatIsInABootstrap(t *testing.T) {
 	ecpctl(t, s.url, in, "import", "-f", "-", "--fleet", "edge", "-m", "why").exits(cli.ExitDone).
 		prints("fleet edge: revision 13, 1 change\n").
 		complains("stats_sinks: these settings belong in each Envoy's bootstrap file; use --bootstrap FILE to write a bootstrap file that includes them\n")
-	if set := changeSetOf(t, s); strings.Join(set.Names, " ") != "web api" || set.Message != "why" {
+	if set := changeSetOf(t, s, applyRequest); strings.Join(set.Names, " ") != "web api" || set.Message != "why" {
 		t.Errorf("sent %s, %+v", set.Names, set.ChangeSet)
 	}
 }
@@ -56,7 +56,7 @@ func TestImportTakesFilesAsPeopleHaveThem(t *testing.T) {
 				t.Fatal(err)
 			}
 			ecpctl(t, s.url, "", "import", file, "--fleet", "edge").exits(cli.ExitDone).complains(c.says)
-			if set := changeSetOf(t, s); strings.Join(set.Names, " ") != "web" {
+			if set := changeSetOf(t, s, applyRequest); strings.Join(set.Names, " ") != "web" {
 				t.Errorf("sent %s", set.Names)
 			}
 		})

@@ -1,12 +1,6 @@
 package main
 
 import (
-	"bytes"
-	"io"
-	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"testing"
 
@@ -78,33 +72,6 @@ func TestApplyIngresses(t *testing.T) {
 	p.writesNothing(shopIngress+base, apply+" --prune --skip-kind Ingress").exits(cli.ExitDone)
 	p.run("", "documents list --fleet edge").prints(listed.out)
 	p.run(shopIngress+base, apply+" --prune").exits(cli.ExitDone).prints("removed", "Ingress/default/admin")
-}
-
-func TestPruneOnNodesWithoutIngresses(t *testing.T) {
-	t.Parallel()
-	server, _ := startAPI(t, "")
-	target, err := url.Parse(server)
-	if err != nil {
-		t.Fatal(err)
-	}
-	proxy := httputil.NewSingleHostReverseProxy(target)
-	proxy.Transport = &http.Transport{DisableKeepAlives: true}
-	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
-		for _, field := range []string{cli.PartPruneIngresses, cli.PartPrunePolicies} {
-			if bytes.Contains(body, []byte(field)) {
-				w.Header().Set("Content-Type", "application/problem+json")
-				w.WriteHeader(http.StatusBadRequest)
-				_, _ = io.WriteString(w, `{"status":400,"code":"unknown_field","errors":[{"path":"`+field+`"}]}`)
-				return
-			}
-		}
-		r.Body = io.NopCloser(bytes.NewReader(body))
-		proxy.ServeHTTP(w, r)
-	}))
-	defer older.Close()
-	all := shopIngress + shopRoute + edgeGateway + webEndpoints + kubernetesSecret(t, "shop")
-	ecpctl(t, older.URL, all, strings.Fields("apply -f - --fleet edge --prune --strict")...).exits(cli.ExitDone).omits("Ingress/default")
 }
 
 func TestCommandsNameIngresses(t *testing.T) {

@@ -58,15 +58,3 @@ func TestIssuerWithCloudflare(t *testing.T) {
 	check(wire.DNSProof{Wait: "1m0s", Webhook: &wire.DNSWebhook{URL: "https://dns.example.com"}})
 	run("issuers", "list").exits(cli.ExitDone).prints("BY\n")
 }
-
-func TestCloudflareOnOlderNodes(t *testing.T) {
-	t.Parallel()
-	c := newCanned(t)
-	c.on("GET /tenants/default/issuers/dns", 200, wire.Issuer{Name: "dns"})
-	c.on("PUT /tenants/default/issuers/dns", wire.CodeInvalid.Status(), wire.Problem{Code: wire.CodeInvalid, Errors: []wire.FieldError{
-		{Path: "dns.cloudflare", Code: wire.CodeUnknownField},
-		{Path: "dns", Code: wire.CodeInvalid},
-	}})
-	file := write(t, map[string]string{"token": "abc"}) + "/token"
-	ecpctl(t, c.url, "", "issuers", "put", "dns", "--accept-terms", "--dns-cloudflare-token-file", file).complains("older")
-}

@@ -191,7 +191,7 @@ func TestLoginWithoutARole(t *testing.T) {
 
 func TestLoginFailures(t *testing.T) {
 	s := signedIn(t, 0)
-	ecpctl(t, "", "", "login").exits(cli.ExitFailed).complains("older than ecpctl")
+	ecpctl(t, "", "", "login").exits(cli.ExitFailed).complains("Check the server's URL")
 	s.on("GET /login", 200, wire.Login{})
 	ecpctl(t, "", "", "login").exits(cli.ExitFailed).complains("--oidc-issuer")
 	s.on("GET /login", 200, wire.Login{Issuer: "https://id.invalid", RedirectURIs: []string{"http://127.0.0.1:0/"}})

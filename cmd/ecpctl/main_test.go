@@ -63,7 +63,7 @@ func TestEveryCommandHasAGroup(t *testing.T) {
 	root := newRoot()
 	root.InitDefaultHelpCmd()
 	for _, cmd := range root.Commands() {
-		if got := headings[cmd.Name()]; !cmd.Hidden && (cmd.GroupID == "" || got != cmd.GroupID) {
+		if got := headings[cmd.Name()]; cmd.GroupID == "" || got != cmd.GroupID {
 			t.Errorf("%s has the group %q and is listed under %q", cmd.CommandPath(), cmd.GroupID, got)
 		}
 	}

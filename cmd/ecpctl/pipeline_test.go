@@ -93,18 +93,15 @@ func (p pipeline) behind(hook func(*http.Request) wire.Code) pipeline {
 	return p
 }
 
-// olderNodes is a hook for nodes that do not know bundles.
-func olderNodes(r *http.Request) wire.Code {
-	if strings.HasSuffix(r.URL.Path, "/default/apply") || strings.HasSuffix(r.URL.Path, "/default/diff") {
-		return wire.CodeUnknownPath
-	}
-	return ""
+// writesBundle reports whether a request writes a bundle, rather than previewing it.
+func writesBundle(r *http.Request) bool {
+	return strings.HasSuffix(r.URL.Path, "/apply") && !r.URL.Query().Has("dry_run")
 }
 
-// notFinalized is a hook for nodes whose upgrade is not finalized.
-func notFinalized(r *http.Request) wire.Code {
-	if strings.HasSuffix(r.URL.Path, "/apply") && !r.URL.Query().Has("dry_run") {
-		return wire.CodeNotFinalized
+// tooLarge is a hook that makes apply write the parts of its input separately.
+func tooLarge(r *http.Request) wire.Code {
+	if writesBundle(r) {
+		return wire.CodeBodyTooLarge
 	}
 	return ""
 }
@@ -132,18 +129,18 @@ func TestRejectedApplyWritesNothing(t *testing.T) {
 		{siteFiles(t, 80, "1s") + own, " --expect-revision 3", "revision_conflict"},
 		{siteFiles(t, 80, "1s") + own + secretDocument("large", strings.Repeat("x", 600<<10)), "", "quota_exceeded"},
 	} {
-		for _, p := range []pipeline{staging, staging.behind(notFinalized)} {
+		for _, p := range []pipeline{staging, staging.behind(tooLarge)} {
 			p.writesNothing(c.in, "apply -f - --fleet staging"+c.flags).exits(cli.ExitFailed).complains(c.want, "Nothing was written.")
 		}
 	}
 	staging.run(siteFiles(t, 80, "1s")+own, "apply -f - --fleet staging").exits(cli.ExitDone).
 		prints("fleet staging created\nsecret own put\nendpoints web: no difference\nfleet staging: revision 1, 3 changes")
-	staging.behind(notFinalized).run(siteFiles(t, 80, "2s"), "apply -f - --fleet staging").exits(cli.ExitDone).
+	staging.behind(tooLarge).run(siteFiles(t, 80, "2s"), "apply -f - --fleet staging").exits(cli.ExitDone).
 		prints("endpoints web: no difference\nfleet staging: revision 2, 1 change")
 
 	// A conflict that arises after the preview.
 	racing := admin.behind(func(r *http.Request) wire.Code {
-		if notFinalized(r) != "" {
+		if writesBundle(r) {
 			admin.run(siteFiles(t, 80, "3s"), "apply -f - --fleet edge")
 		}
 		return ""
@@ -186,7 +183,7 @@ func TestNoticeForSharedEndpointsAndSecrets(t *testing.T) {
 			complains("notice: stdin", endpoints, secret, "there are 2 notices, and --fail-on-notice")
 	}
 	refused := p.behind(func(r *http.Request) wire.Code {
-		if notFinalized(r) != "" {
+		if writesBundle(r) {
 			return wire.CodeReadOnly
 		}
 		return ""
@@ -196,7 +193,7 @@ func TestNoticeForSharedEndpointsAndSecrets(t *testing.T) {
 	if strings.Count(r.stderr, endpoints) != 1 || len(decode[change.Result](r).Endpoints[0].Notices) != 1 {
 		t.Errorf("want the notice once in each of\n%s%s", r.stderr, r.out)
 	}
-	p.behind(notFinalized).run(siteFiles(t, 82, "1s"), "apply -f - --fleet staging").exits(cli.ExitDone).complains(endpoints)
+	p.behind(tooLarge).run(siteFiles(t, 82, "1s"), "apply -f - --fleet staging").exits(cli.ExitDone).complains(endpoints)
 }
 
 func TestDiffShowsEndpointsAndSecrets(t *testing.T) {
@@ -224,11 +221,9 @@ func TestDiffShowsEndpointsAndSecrets(t *testing.T) {
 	} {
 		p.run(c.in, "diff -f - --fleet edge --exit-code").exits(c.code).omits("ecpctl: exit")
 		p.run(c.in, "diff -f - --fleet edge --exit-code -o json").exits(c.code).omits("hunter")
-		p.behind(olderNodes).run(c.in, "diff -f - --fleet edge --exit-code").exits(c.code)
 		viewer.run(c.in, "diff -f - --fleet edge --exit-code").exits(c.viewer)
 	}
 	viewer.run(stored, "diff -f - --fleet edge").exits(cli.ExitDone).prints("secret pw skipped")
-	viewer.behind(olderNodes).run(stored, "diff -f - --fleet edge").exits(cli.ExitFailed).complains("upgrade the nodes")
 	got := decode[change.DryRunResult](viewer.run(siteFiles(t, 81, "1s")+secretDocument("pw", "x"), "diff -f - --fleet edge -o json"))
 	if !got.Differs || len(got.LiveChanges) != 1 || len(got.SecretsSkipped) != 1 {
 		t.Errorf("printed %+v", got)

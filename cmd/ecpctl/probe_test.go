@@ -55,14 +55,11 @@ func newProbingNode(t *testing.T, code wire.Code, refused ...string) *probingNod
 				defer n.mu.Unlock()
 				n.modes = append(n.modes, mode)
 			}
-			switch {
-			case !slices.Contains(refused, mode):
-				reply(w, http.StatusOK, result)
-			case code == wire.CodeInvalidParameter:
-				problem(w, code, wire.FieldError{Path: "query.probe"})
-			default:
+			if slices.Contains(refused, mode) {
 				problem(w, wire.CodeBackendUnreachable, finding)
+				return
 			}
+			reply(w, http.StatusOK, result)
 		})
 	}
 	return n
@@ -116,16 +113,6 @@ func TestFleetThatRefusesScripts(t *testing.T) {
 	for _, line := range append(probedWrites, moveShop+" --wait=healthy") { // waiting cannot help a suspect backend
 		n := newProbingNode(t, wire.CodeBackendSuspect, wire.ProbeReport, wire.ProbeWait)
 		n.run(line).exits(cli.ExitFailed).findsOnce().complains("backend_unreachable", "not applied", "--no-probe")
-	}
-}
-
-func TestOlderNodesGetNoProbeParameter(t *testing.T) {
-	t.Parallel()
-	for _, line := range probedWrites {
-		n := newProbingNode(t, wire.CodeInvalidParameter, wire.ProbeReport, wire.ProbeOff)
-		n.run(line).exits(cli.ExitDone)
-		n.run(line + " --no-probe").exits(cli.ExitDone)
-		n.saw(wire.ProbeReport, "", wire.ProbeOff, "")
 	}
 }
 

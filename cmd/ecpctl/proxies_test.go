@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -192,43 +191,6 @@ func TestNumberOfLabelFiltersIsLimited(t *testing.T) {
 	x.lists(most, "a1 b1")
 	for _, command := range []string{"proxies", "proxies --group zone", "proxies delete --yes"} {
 		x.run(command + most + " --label rack=r7").exits(cli.ExitUsage).complains("--label can be given at most 32 times")
-	}
-}
-
-func TestProxyFlagsNeedNewerNodes(t *testing.T) {
-	t.Parallel()
-	s := newCanned(t)
-	s.on("GET /version", http.StatusOK, wire.Version{})
-	s.onFunc("GET /tenants/default/proxies", func(w http.ResponseWriter, r *http.Request, _ []byte) {
-		for name, values := range r.URL.Query() {
-			if !slices.Contains([]string{"fleet", "status", "search", "limit"}, name) || values[0] == wire.SyncPending {
-				problem(w, wire.CodeInvalidParameter, wire.FieldError{Path: "query." + name})
-				return
-			}
-		}
-		reply(w, http.StatusOK, cli.AsList([]wire.Proxy{{ID: "edge-1"}}))
-	})
-	for _, flags := range []string{"--group zone", "list --zone a", "--status pending", "delete --fleet edge --yes"} {
-		ecpctl(t, s.url, "", strings.Fields("proxies "+flags)...).exits(cli.ExitFailed).complains("upgrade the nodes first")
-	}
-	ecpctl(t, s.url, "", "proxies", "--status", "rejected", "--limit", "1").exits(cli.ExitDone).prints("edge-1")
-}
-
-func TestProxyRegionsNeedNewerNodes(t *testing.T) {
-	t.Parallel()
-	s := newCanned(t)
-	refuse := func(w http.ResponseWriter, r *http.Request, _ []byte) {
-		path := "query.by"
-		if r.URL.Query().Has("region") {
-			path = "query.region"
-		}
-		problem(w, wire.CodeInvalidParameter, wire.FieldError{Path: path})
-	}
-	s.onFunc("GET /tenants/default/proxies", refuse)
-	s.onFunc("GET /tenants/default/proxy-groups", refuse)
-	for _, flags := range []string{"--region eu", "--group region", "--group zone --region eu", "delete --region eu --yes"} {
-		ecpctl(t, s.url, "", strings.Fields("proxies "+flags)...).exits(cli.ExitFailed).
-			complains("proxies by region", "upgrade the nodes first")
 	}
 }
 

@@ -51,7 +51,6 @@ func TestAvailabilityByDay(t *testing.T) {
 	})
 	ecpctl(t, s.url, "", "reports", "availability", "--interval", "day").exits(cli.ExitDone).
 		prints("DAY ", "2026-11-05  2026-11-06T00:00:00Z  by-day")
-	// An older node refuses the parameter, so the default must not be sent.
 	ecpctl(t, s.url, "", "reports", "availability").exits(cli.ExitDone).
 		prints("MONTH ", "2026-11  2026-11-06T00:00:00Z  by- ")
 }

@@ -123,12 +123,11 @@ func TestAtomicAfterAnInterrupt(t *testing.T) {
 	p.run(good, "diff -f - --fleet edge --exit-code").exits(cli.ExitDone)
 }
 
-func TestAtomicWithOlderNodes(t *testing.T) {
+func TestSeparateWritesAreNotAtomic(t *testing.T) {
 	t.Parallel()
 	p, _, bad := stableSite(t)
-	p.behind(olderNodes).writesNothing(bad, "apply -f - --fleet edge --atomic").exits(cli.ExitFailed).complains("upgrade the nodes")
-	p.behind(notFinalized).writesNothing(bad, "apply -f - --fleet edge --atomic").exits(cli.ExitFailed).complains("cluster finalize")
-	p.ending(fsmpb.RolloutVerdict_FAIL).behind(olderNodes).run(bad, "apply -f - --fleet edge --wait").exits(cli.ExitRejected).
+	p.behind(tooLarge).writesNothing(bad, "apply -f - --fleet edge --atomic").exits(cli.ExitFailed).complains("request limit")
+	p.ending(fsmpb.RolloutVerdict_FAIL).behind(tooLarge).run(bad, "apply -f - --fleet edge --wait").exits(cli.ExitRejected).
 		complains(revertEndpoints, revertSecret)
 }
 

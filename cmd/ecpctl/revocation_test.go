@@ -3,10 +3,6 @@ package main
 import (
 	"crypto/sha256"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -95,25 +91,12 @@ func TestRevokeRefusesMiscopiedSignedToken(t *testing.T) {
 	run("--token", value, "whoami").exits(cli.ExitFailed).complains("revoked")
 }
 
-// An older node accepts the name of a cluster-issued token as a jti claim, and leaves the token
-// valid.
-func TestRevokeNameAsSignedOnOlderNode(t *testing.T) {
+// With --signed, the name of a cluster-issued token revokes that token too.
+func TestRevokeNameAsSigned(t *testing.T) {
 	t.Parallel()
 	server, _ := startAPI(t, "")
-	target, err := url.Parse(server)
-	if err != nil {
-		t.Fatal(err)
-	}
-	mux := http.NewServeMux()
-	mux.Handle("/", httputil.NewSingleHostReverseProxy(target))
-	mux.HandleFunc("PUT /api/v1/revoked-tokens/ci", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		fmt.Fprint(w, `{"name":"ci","index":1}`)
-	})
-	older := httptest.NewServer(mux)
-	defer older.Close()
 	ecpctl(t, server, "", "token", "create", "--subject", "ci", "--role", "admin").exits(cli.ExitDone)
-	ecpctl(t, older.URL, "", "token", "revoke", "--signed", "ci").exits(cli.ExitDone).prints("is revoked")
+	ecpctl(t, server, "", "token", "revoke", "--signed", "ci").exits(cli.ExitDone).prints("is revoked")
 	ecpctl(t, server, "", "token", "revoke", "ci").exits(cli.ExitFailed).complains("no token")
 }
 

@@ -118,7 +118,6 @@ func rootCommand(env *cli.Env) *cobra.Command {
 		section(root, "Shortcut Commands:", verbFirstCommands()...),
 		section(root, otherCommands, auth.ContextCommand(env), completionCommand(env), versionCommand(env)),
 	)...)
-	root.AddCommand(auth.CertsCommand(env))
 	cli.CompleteGrammar(root)
 	return root
 }

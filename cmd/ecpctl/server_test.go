@@ -340,7 +340,7 @@ func TestProxies(t *testing.T) {
 	}
 	ecpctl(t, s, "", "proxies", "edge-1").exits(cli.ExitDone).
 		prints("Proxy:", "Problem:", "issue a new certificate for the proxy: ecpctl bootstrap edge-1 --fleet edge", "stage=canary", "TYPE  SENT", "NODE  PEER        PROTOCOL", "cp-0  10.0.0.9:1")
-	ecpctl(t, s, "", "certs", "expiries").exits(cli.ExitDone).prints("2020-01-02T03:04:05Z  soon  proxy  edge-1  edge", "edge-1 has already expired\n")
+	ecpctl(t, s, "", "certificates", "expiries").exits(cli.ExitDone).prints("2020-01-02T03:04:05Z  soon  proxy  edge-1  edge", "edge-1 has already expired\n")
 	ecpctl(t, s, "", "proxies", "edge-2").exits(cli.ExitFailed).complains("proxy_not_found")
 	ecpctl(t, s, "", "delete", "proxy", "edge-1").exits(cli.ExitFailed).complains("proxy_connected")
 	ecpctl(t, s, "", "delete", "fleet", "edge").exits(cli.ExitFailed).complains("fleet_has_proxies")
@@ -578,10 +578,10 @@ func TestAccess(t *testing.T) {
 		prints("export GRPC_XDS_BOOTSTRAP=" + out + "/bootstrap.json").complains("GRPC_XDS_BOOTSTRAP=portable.json")
 	asRoot("bootstrap", "p", "--fleet", "edge", "--pki", "/nowhere", "--out", out).exits(cli.ExitUsage).
 		complains("Set --pki to the directory of the cluster's existing CAs").keepsQuiet("ca init")
-	asRoot("certs", "revoke", filepath.Join(dir, "proxies.crt"), "-m", "stolen").exits(cli.ExitDone).prints("is revoked")
-	asRoot("certs", "revoke", strings.Repeat("AB:", 31)+"AB").exits(cli.ExitDone)
-	asRoot("certs", "revoke", "nonsense").exits(cli.ExitUsage).complains("neither a file nor")
-	asRoot("certs", "list").exits(cli.ExitDone).prints("stolen", strings.Repeat("ab", 32))
+	asRoot("certificates", "revoke", filepath.Join(dir, "proxies.crt"), "-m", "stolen").exits(cli.ExitDone).prints("is revoked")
+	asRoot("certificates", "revoke", strings.Repeat("AB:", 31)+"AB").exits(cli.ExitDone)
+	asRoot("certificates", "revoke", "nonsense").exits(cli.ExitUsage).complains("neither a file nor")
+	asRoot("certificates", "revoked").exits(cli.ExitDone).prints("stolen", strings.Repeat("ab", 32))
 }
 
 func TestBootstrap(t *testing.T) {

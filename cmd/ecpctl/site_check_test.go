@@ -149,7 +149,7 @@ func TestHeldSiteEndsLaterWaits(t *testing.T) {
 	p.run(good, "diff -f - --fleet edge --exit-code").exits(cli.ExitDone)
 }
 
-func TestSiteCheckOfOlderFleetsAndNodes(t *testing.T) {
+func TestSiteCheckOfOlderFleets(t *testing.T) {
 	t.Parallel()
 	s := newCanned(t)
 	s.on("GET /tenants/default/fleets/edge", 200, wire.Fleet{})
@@ -159,10 +159,6 @@ func TestSiteCheckOfOlderFleetsAndNodes(t *testing.T) {
 	})
 	ecpctl(t, s.url, "", "rollout", "status", "--fleet", "edge", "--watch").exits(cli.ExitDone).
 		complains("no verdict: too few requests", "ecpctl create fleet edge --site-check rollback")
-	s.on("PATCH /tenants/default/fleets/edge", 400, wire.Problem{
-		Status: 400, Code: wire.CodeUnknownField, Errors: []wire.FieldError{{Path: "settings.site_check"}},
-	})
-	ecpctl(t, s.url, "", "create", "fleet", "edge", "--site-check", "off").exits(cli.ExitFailed).complains("upgrade the nodes")
 }
 
 func TestWaitWithoutVerdictPrintsTheProbe(t *testing.T) {

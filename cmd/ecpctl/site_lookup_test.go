@@ -59,13 +59,13 @@ func TestExpiredCertificateNeedsForce(t *testing.T) {
 func TestCertificateListsPointToExpiries(t *testing.T) {
 	t.Parallel()
 	x := expiringSite(t)
-	for _, line := range []string{"certs list", "certificates list"} {
+	for _, line := range []string{"certificates revoked", "certificates list"} {
 		x.run(line).exits(cli.ExitDone).complains("warning: secret shop-tls", "ecpctl certificates expiries")
 		if r := x.run(line + " -o json").exits(cli.ExitDone); r.stderr != "" {
 			t.Errorf("%s: %s", line, r.stderr)
 		}
 	}
-	x.run("certs expiries").exits(cli.ExitDone).prints("soon", "shop-tls")
+	x.run("certificates expiries").exits(cli.ExitDone).prints("soon", "shop-tls")
 }
 
 func TestEndpointsOfASite(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
@@ -59,19 +58,6 @@ func TestHintsMentionOnlyFirst(t *testing.T) {
 			t.Errorf("%q does not mention only before %s", line, flag)
 		}
 	}
-}
-
-func TestOlderNodesRefuseOnly(t *testing.T) {
-	t.Parallel()
-	older := newCanned(t)
-	refusal := func(code wire.Code, path string) wire.Problem {
-		return wire.Problem{Status: 400, Code: code, Detail: "unknown", Errors: []wire.FieldError{{Code: code, Path: path, Detail: "unknown"}}}
-	}
-	older.on("PUT /tenants/default/fleets/edge/sites", 400, refusal(wire.CodeUnknownField, "only"))
-	older.on("GET /tenants/default/fleets/edge/sites", 400, refusal(wire.CodeInvalidParameter, "query.only"))
-	ecpctl(t, older.url, "only: a.test\n"+plainSites("a.test"), "sites", "apply", "--fleet", "edge", "--prune", "-f", "-").
-		exits(cli.ExitFailed).complains("upgrade the nodes")
-	ecpctl(t, older.url, "", "sites", "export", "--fleet", "edge", "--only", "a.test").exits(cli.ExitFailed).complains("upgrade the nodes")
 }
 
 func TestFleetOperatorRemovesASiteWithACertificate(t *testing.T) {

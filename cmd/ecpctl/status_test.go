@@ -12,7 +12,7 @@ func TestStatusCommand(t *testing.T) {
 	t.Parallel()
 	s := newCanned(t)
 	s.on("GET /cluster", http.StatusOK, wire.Cluster{Leader: "cp-0"})
-	ecpctl(t, s.url, "", "status").exits(cli.ExitFailed) // an older node
+	ecpctl(t, s.url, "", "status").exits(cli.ExitFailed) // the request fails
 	ecpctl(t, s.url, "", "cluster").exits(cli.ExitDone)
 
 	status := wire.Status{

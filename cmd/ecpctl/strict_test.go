@@ -1,7 +1,6 @@
 package main
 
 import (
-	"net/http"
 	"strings"
 	"testing"
 
@@ -70,22 +69,6 @@ func TestExamplesGiveNoWarning(t *testing.T) {
 	}
 }
 
-// TestApplyWithOlderNodes: they do not know with what a change is written.
-func TestApplyWithOlderNodes(t *testing.T) {
-	t.Parallel()
-	s := newCanned(t)
-	fleetEdge(s)
-	s.on("PUT /tenants/default/endpoints/web", 201, wire.EndpointsWritten{Service: "web"})
-	s.onFunc("POST /tenants/default/fleets/edge/changes", func(w http.ResponseWriter, _ *http.Request, body []byte) {
-		if strings.Contains(string(body), `"with"`) {
-			problem(w, wire.CodeUnknownField, wire.FieldError{Path: "with", Detail: "unknown field"})
-			return
-		}
-		reply(w, 201, wire.Changed{Revision: 13, Changed: []wire.Change{{Op: wire.OpAdded, Type: "cluster", Name: "web"}}})
-	})
-	ecpctl(t, s.url, quickstart(t), "apply", "-f", "-", "--fleet", "edge").exits(cli.ExitDone).prints("revision 13, 1 change")
-}
-
 // TestAllSyncedSaysWhatNobodyUses: "all synced" is no praise for what no proxy asks for.
 func TestAllSyncedSaysWhatNobodyUses(t *testing.T) {
 	t.Parallel()
@@ -100,7 +83,6 @@ func TestAllSyncedSaysWhatNobodyUses(t *testing.T) {
 	} {
 		s := newCanned(t)
 		fleetEdge(s)
-		s.onFunc("GET /tenants/default/fleets/edge/rollout", func(w http.ResponseWriter, _ *http.Request, _ []byte) { problem(w, wire.CodeNoRollout) })
 		s.on("GET /tenants/default/fleets/edge/status", 200, wire.FleetStatus{
 			Revision: 13, Proxies: wire.ProxyCounts{Connected: 1, Synced: 1}, Converged: true, Unused: unused[:n],
 		})

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"net/http"
 	"testing"
 
-	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
@@ -68,12 +66,4 @@ func TestUndoingADeletionRenewsTheCertificate(t *testing.T) {
 	x.run("revert 6").exits(cli.ExitDone).complains("no longer renewed", "ecpctl "+repair)
 	x.run(repair).exits(cli.ExitDone)
 	x.run("certificates get shop.example.com").exits(cli.ExitDone)
-}
-
-func TestRevertOnOlderNodes(t *testing.T) {
-	t.Parallel()
-	s := newCanned(t)
-	s.on("GET /version", http.StatusOK, wire.Version{})
-	ecpctl(t, s.url, "", "revert", "5", "--fleet", "edge").exits(cli.ExitFailed).
-		complains("cannot revert a single revision", "ecpctl rollback --fleet edge --to 4")
 }

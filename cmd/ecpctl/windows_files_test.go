@@ -55,7 +55,7 @@ func TestTokensAndCertificatesInUTF16(t *testing.T) {
 		"secrets put web --cert DIR/crt --key DIR/key",
 		"secrets put clients --from-file shop=DIR/api-key",
 		"secrets put consul --for https://127.0.0.1:1 --credential-file DIR/api-key --credential-ca DIR/crt",
-		"certs revoke DIR/crt",
+		"certificates revoke DIR/crt",
 	} {
 		args := strings.Fields(line + " --token-file DIR/token --ca DIR/crt")
 		for i := range args {

@@ -120,7 +120,7 @@ func TestCertificatesUnderLoad(t *testing.T) {
 	})
 	c.ecpctl(0, "", "cluster", "undrain", node)
 
-	c.ecpctl(0, "", "certs", "revoke", "--proxy", "edge-1", "-m", "stolen")
+	c.ecpctl(0, "", "certificates", "revoke", "--proxy", "edge-1", "-m", "stolen")
 	testkit.Until(t, "the other proxy is disconnected", func() bool { return c.certificateOf("edge-1") == "" })
 	c.says("has been revoked", "proxies", "edge-1")
 	out := c.ecpctl(0, strings.ReplaceAll(fleet, "timeout: 15s", "timeout: 16s"), "apply", "-f", "-", "--fleet", "edge", "--wait=2m")

@@ -219,7 +219,7 @@ if [ "$level" -ge 6 ]; then
   ecpctl bindings put former --subject eve@example.com --role admin
   ecpctl bindings delete former
   [ "$level" -lt 15 ] || ecpctl bindings put by-email --email kim@example.com --role viewer --tenant acme
-  ecpctl certs revoke "$work/tls.crt" -m "a test of revocations"
+  ecpctl certificates revoke "$work/tls.crt" -m "a test of revocations"
   ecpctl secrets put edge-only --cert "$work/tls.crt" --key "$work/tls.key" --fleets edge,staging
   api PUT /api/v1/tokens/ci '{"role": "operator", "tenant": "default", "fleet": "edge"}' >/dev/null
   api PUT /api/v1/tokens/revoked '{"role": "viewer"}' >/dev/null

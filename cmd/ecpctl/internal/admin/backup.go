@@ -79,12 +79,7 @@ func saveFile(path string, write func(*os.File) error) error {
 // content is checked.
 func verifyBackup(ctx context.Context, c *client.Client, b *client.Backup, path string) error {
 	open := func() (io.ReadCloser, error) { return os.Open(path) }
-	o := client.RestoreOptions{FromCluster: b.Cluster, DryRun: true}
-	tried, err := c.Restore(ctx, open, o)
-	if client.CodeOf(err) == wire.CodeUnsignedSnapshot { // older nodes know neither signatures nor force
-		o.Force = true
-		tried, err = c.Restore(ctx, open, o)
-	}
+	tried, err := c.Restore(ctx, open, client.RestoreOptions{FromCluster: b.Cluster, DryRun: true, Force: true})
 	if err == nil && tried.SHA256 != b.SHA256 {
 		err = fmt.Errorf("checksum mismatch: the file's SHA-256 is %s, expected %s", tried.SHA256, b.SHA256)
 	}

@@ -76,7 +76,7 @@ func showHistory(ctx context.Context, env *cli.Env, c *client.Client, q client.H
 		if out.Archive == wire.ArchiveDown {
 			why = "the archive is unreachable"
 		}
-		if out.CompleteSince != nil { // older nodes do not say it
+		if out.CompleteSince != nil {
 			since = ", complete since " + cli.FormatTime(*out.CompleteSince)
 		}
 		env.Note("%s: showing only the events that the control plane keeps in memory%s", why, since)

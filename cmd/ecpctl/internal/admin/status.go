@@ -118,8 +118,8 @@ func problemLines(t *cli.Table, problems []wire.StatusProblem) {
 	}
 }
 
-// upgradeLines lists the remaining steps of an upgrade. They are optional: older nodes have no such
-// list, and the table of nodes must not wait long for it.
+// upgradeLines lists the remaining steps of an upgrade. They are optional, because the table
+// of nodes must not wait long for it.
 func upgradeLines(ctx context.Context, t *cli.Table, c *client.Client) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

@@ -18,26 +18,6 @@ func CertificateCommands(env *cli.Env) []*cobra.Command {
 	return []*cobra.Command{certsRevoke(env), certsRevoked(env), certsExpiries(env)}
 }
 
-// CertsCommand returns the command "ecpctl certs", which is hidden because its list differs from
-// that of "ecpctl certificates". Scripts rely on it.
-func CertsCommand(env *cli.Env) *cobra.Command {
-	list := certsRevoked(env)
-	list.Use, list.Example = "list", "  ecpctl certs list"
-	revoked := list.RunE
-	list.RunE = func(cmd *cobra.Command, args []string) error {
-		if env.WantsTable() {
-			env.Note(`notice: this is the same as "ecpctl certificates revoked"; for the sites' certificates, run "ecpctl certificates list"`)
-		}
-		return revoked(cmd, args)
-	}
-	return cli.Group(&cobra.Command{
-		Use:     "certs",
-		Hidden:  true,
-		Short:   `Earlier name of the subcommands revoke, revoked and expiries of "ecpctl certificates"`,
-		Example: `  ecpctl certs expiries`,
-	}, certsRevoke(env), list, certsExpiries(env))
-}
-
 func certsExpiries(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "expiries",

@@ -172,9 +172,6 @@ func setContext(env *cli.Env, cmd *cobra.Command, name string, flags contexts.Co
 	if before.LoggedIn && !after.LoggedIn {
 		env.Note("notice: the server has changed, so the context's login was removed")
 	}
-	if before.Fleet == "" && after.Fleet != "" {
-		env.Note(`notice: older versions of the client cannot read a file with a fleet; to remove it, use --fleet ""`)
-	}
 	if before.Name == "" && !after.Current {
 		env.Note("to make it the current context: ecpctl context use %s", name)
 	}

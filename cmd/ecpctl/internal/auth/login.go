@@ -51,7 +51,7 @@ command creates one that is named after the server.`,
 		settings, err := c.Login(ctx)
 		switch {
 		case client.CodeOf(err) == wire.CodeUnknownPath:
-			return cli.WithHint(err, "Check the server's URL. If it is correct, the control plane is older than ecpctl: upgrade the nodes first.")
+			return cli.WithHint(err, "Check the server's URL.")
 		case err != nil:
 			return err
 		case settings.Issuer == "":

@@ -62,25 +62,14 @@ also leaked.`,
 // revokeIssued revokes a token that cannot be a signed one, so its errors do not suggest --signed.
 func revokeIssued(ctx context.Context, env *cli.Env, c *client.Client, text string, reference apitoken.Reference) error {
 	d, err := c.RevokeToken(ctx, text)
-	switch {
-	case cli.Unsupported(err, "query.hash"):
-		return cli.Refusal("this node is too old to revoke a token by its value, so nothing was revoked",
-			"Revoke it by name: ecpctl token revoke "+wire.ShellWord(reference.ID))
-	case client.CodeOf(err) == wire.CodeTokenNotFound:
+	if client.CodeOf(err) == wire.CodeTokenNotFound {
 		return cli.WithHint(err, listNamesHint)
 	}
 	return env.ShowDeleted("token "+reference.ID, d, err)
 }
 
 // revokeSigned revokes a signed token, and any cluster-issued token that has its ID as a name.
-// Older nodes do only the former, and report success.
 func revokeSigned(ctx context.Context, env *cli.Env, c *client.Client, reference apitoken.Reference, message string) error {
 	w, err := c.RevokeSignedToken(ctx, reference.ID, wire.RevocationPut{Message: message})
-	if err == nil && !apitoken.IsSignedCredential(reference.ID) {
-		_, err = c.RevokeToken(ctx, reference.ID)
-		if client.CodeOf(err) == wire.CodeTokenNotFound {
-			err = nil
-		}
-	}
 	return env.ShowResult(w, err, func(t *cli.Table) { t.Line("token %s is revoked", cli.Clean(w.Name)) })
 }

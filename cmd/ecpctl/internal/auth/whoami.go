@@ -32,11 +32,6 @@ func WhoamiCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if who.ClusterID == "" { // an older node
-				if cluster, err := c.Cluster(cmd.Context()); err == nil {
-					who.ClusterID = cluster.ID
-				}
-			}
 			return env.Show(identity{who, env.ContextName, env.Server}, func(t *cli.Table) {
 				noteCluster(env, who)
 				if who.EmailVerified {

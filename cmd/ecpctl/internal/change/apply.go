@@ -3,6 +3,7 @@ package change
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -143,10 +144,11 @@ func ApplyPlan(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p 
 		return cli.Unwritten(err)
 	}
 	switch err = writeBundle(ctx, env, c, f, p, done); {
-	case !needsSequence(err), p.needsDocumentSupport() && client.CodeOf(err) != wire.CodeBodyTooLarge:
+	case client.CodeOf(err) != wire.CodeBodyTooLarge:
 		err = cli.Unwritten(err)
 	case f.atomic && f.HasChangeSet(p) && p.hasLive():
-		err = errNotAtomic(err)
+		err = errors.New("nothing was written: --atomic must write everything at once, " +
+			"but the input exceeds the request limit; split it, or use --wait instead")
 	default:
 		err = writeSequence(ctx, env, c, f, p, tried, done)
 	}

@@ -40,9 +40,6 @@ func (p *Plan) send(
 		}
 	}
 	out, err := send(ctx, fleet, b, o)
-	for dropUnsupportedPrune(&b.ChangeSet, err) {
-		out, err = send(ctx, fleet, b, o)
-	}
 	if err != nil {
 		return nil, RelocateError(err, p.bundleOrigin)
 	}

@@ -103,28 +103,12 @@ func isIngressKind(value string) bool {
 	return strings.EqualFold(name, kinds.Ingress)
 }
 
-// dropUnsupportedPrune clears the fields that a node has rejected because it has no such documents to
-// prune. It reports whether there were any.
-func dropUnsupportedPrune(set *wire.ChangeSet, err error) bool {
-	policies := set.PrunePolicies && cli.Unsupported(err, cli.PartPrunePolicies)
-	ingresses := set.PruneIngresses && cli.Unsupported(err, cli.PartPruneIngresses)
-	set.PrunePolicies, set.PruneIngresses = set.PrunePolicies && !policies, set.PruneIngresses && !ingresses
-	return policies || ingresses
-}
-
-// change sends the change set, with the names of what else the files have. Nodes of some released versions do not
-// know these; they only miss some warnings. Errors and warnings name the files.
+// change sends the change set, with the names of the files' endpoints and secrets. Errors and
+// warnings name the files.
 func (f *Flags) change(ctx context.Context, c *client.Client, p *Plan, o client.ChangeOptions) (*wire.Changed, error) {
 	set := f.changeSet(p)
 	set.With = p.liveNames()
 	changed, err := c.Change(ctx, f.Fleet, set, o)
-	for dropUnsupportedPrune(&set, err) {
-		changed, err = c.Change(ctx, f.Fleet, set, o)
-	}
-	if cli.Unsupported(err, cli.PartWith) {
-		set.With = nil
-		changed, err = c.Change(ctx, f.Fleet, set, o)
-	}
 	if err != nil {
 		return nil, RelocateError(err, p.origin)
 	}

@@ -127,10 +127,9 @@ func (f *Flags) remainingDocuments(ctx context.Context, c *client.Client, fleet 
 	}), err
 }
 
-// hasNoDocuments reports whether an error means that the fleet is new or empty, or that the nodes are too
-// old to have documents.
+// hasNoDocuments reports whether an error means that the fleet is new or empty.
 func hasNoDocuments(err error) bool {
-	return slices.Contains([]wire.Code{wire.CodeFleetNotFound, wire.CodeRevisionNotFound, wire.CodeUnknownPath}, client.CodeOf(err))
+	return slices.Contains([]wire.Code{wire.CodeFleetNotFound, wire.CodeRevisionNotFound}, client.CodeOf(err))
 }
 
 // documentsOfKind reads no further than it must, because a fleet may have thousands of documents.

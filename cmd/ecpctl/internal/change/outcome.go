@@ -21,9 +21,6 @@ func isWithdrawn(s *wire.FleetStatus) bool { return s.Undone != nil && !s.Undone
 func checkOutcome(
 	ctx context.Context, c *client.Client, fleet string, followed *wire.FleetStatus, own Scope, changed *wire.Changed, until time.Time,
 ) (*wire.FleetStatus, error) {
-	if followed.Outcome == "" {
-		return followed, nil // the node is too old
-	}
 	for {
 		if followed.Revision == changed.Revision && !isWithdrawn(followed) {
 			return followed, nil

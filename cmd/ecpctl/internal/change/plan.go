@@ -35,9 +35,6 @@ func (p *Plan) ChangesDocuments() bool {
 	return len(p.Documents) > 0 || p.retranslate || p.Refresh
 }
 
-// needsDocumentSupport reports whether only nodes that support documents can write the plan.
-func (p *Plan) needsDocumentSupport() bool { return p.ChangesDocuments() || len(p.fleetSecrets) > 0 }
-
 func makePlan(docs []manifest.Document) (*Plan, error) {
 	sorted, err := manifest.NewPlan(docs)
 	return planFrom(sorted), err

@@ -7,11 +7,9 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
-	"github.com/org/envoy-control-plane/cmd/internal/manifest"
 )
 
-// Preview returns what applying a plan would do, and writes nothing. With older nodes the result is
-// empty, unless the flags require one.
+// Preview returns what applying a plan would do, and writes nothing.
 func Preview(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *Plan) (*wire.Applied, error) {
 	o := client.ChangeOptions{DryRun: true, Force: f.Force, Content: f.DryRun, Create: true}
 	o.OmitGenerated = f.DryRun && env.WantsTable() // a table only counts them
@@ -21,16 +19,9 @@ func Preview(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *P
 	}
 	tried, err := p.send(ctx, send, f.Fleet, f.changeSetIfAny(p), o)
 	if client.CodeOf(err) == wire.CodeBodyTooLarge {
-		tried, err = f.previewInParts(ctx, c, p, o)
+		return f.previewInParts(ctx, c, p, o)
 	}
-	switch {
-	case client.CodeOf(err) != wire.CodeUnknownPath, p.needsDocumentSupport():
-		return tried, err
-	case f.DryRun || f.Strict || f.failOnNotice:
-		return previewOlder(ctx, env, c, f, p)
-	default:
-		return &wire.Applied{}, nil
-	}
+	return tried, err
 }
 
 // previewInParts previews a plan that is too large for one request. It uses diffs, because whether
@@ -62,60 +53,6 @@ func (f *Flags) previewInParts(ctx context.Context, c *client.Client, p *Plan, o
 		all.LiveChanges = append(all.LiveChanges, one.LiveChanges...)
 	}
 	return all, nil
-}
-
-// previewOlder previews a plan on nodes that do not accept bundles, with one dry run for each part.
-func previewOlder(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *Plan) (*wire.Applied, error) {
-	if f.failOnNotice {
-		env.Note("warning: --fail-on-notice may miss notices: the control plane is older than ecpctl")
-	}
-	tried, err := previewOlderLive(ctx, env, c, f, p)
-	if err == nil && f.HasChangeSet(p) {
-		if tried.FleetCreated, err = fleetMissing(ctx, c, f.Fleet); err != nil {
-			return nil, err
-		}
-		o := client.ChangeOptions{DryRun: true, Force: f.Force, Content: f.DryRun, Create: tried.FleetCreated}
-		if tried.Change, err = f.change(ctx, c, p, o); f.needsFleet(err) && !f.Strict {
-			env.Note("warning: the resources were not validated: the control plane is older than ecpctl and can only validate resources for an existing fleet")
-			err = nil
-		}
-	}
-	if f.diff && client.CodeOf(err) == wire.CodeForbidden { // newer nodes would allow it
-		err = cli.NeedsUpgrade(err)
-	}
-	return tried, err
-}
-
-// previewOlderLive previews the endpoints and secrets for previewOlder. Older nodes may reject these
-// dry runs, for example for shared endpoints, so every item counts as changed unless a flag requires
-// an exact result.
-func previewOlderLive(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *Plan) (_ *wire.Applied, err error) {
-	exact := f.Strict || f.failOnNotice || f.exitCode
-	if !exact && p.hasLive() {
-		env.Note("warning: endpoints and secrets were not compared: the control plane is older than ecpctl")
-	}
-	tried := &wire.Applied{}
-	for _, s := range p.Secrets {
-		w := &wire.SecretWritten{Name: s.Name}
-		if exact {
-			if w, err = c.TrySecret(ctx, s.Name, s.Raw); err != nil {
-				return nil, RelocateError(err, s.Origin.Locate)
-			}
-		}
-		w.Warnings, w.Notices = manifest.Relocate(w.Warnings, s.Origin.Locate), manifest.Relocate(w.Notices, s.Origin.Locate)
-		tried.Secrets = append(tried.Secrets, *w)
-	}
-	for _, e := range p.Endpoints {
-		w := &wire.EndpointsWritten{Service: e.Name}
-		if exact {
-			if w, err = c.TryEndpoints(ctx, e.Name, e.Raw); err != nil {
-				return nil, RelocateError(err, e.Origin.Locate)
-			}
-		}
-		w.Warnings, w.Notices = manifest.Relocate(w.Warnings, e.Origin.Locate), manifest.Relocate(w.Notices, e.Origin.Locate)
-		tried.Endpoints = append(tried.Endpoints, *w)
-	}
-	return tried, nil
 }
 
 // DryRunResult is what apply --dry-run and diff -f print with -o json.

@@ -38,10 +38,6 @@ func (f *Flags) Probed(ctx context.Context, env *cli.Env, c *client.Client, writ
 	for {
 		err := write(mode)
 		wait.clearProgress(env)
-		if mode != "" && cli.Unsupported(err, cli.PartProbe) && !errors.Is(err, client.ErrOutcomeUnknown) {
-			mode = ""
-			continue
-		}
 		refusal := probeRefusal(err)
 		if refusal == nil {
 			adviseOnRefusal(env, err)

@@ -2,7 +2,6 @@ package change
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/client"
@@ -11,28 +10,9 @@ import (
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
 )
 
-// needsSequence reports whether a bundle was rejected for a reason that separate writes avoid: the
-// nodes are older, their upgrade is not finalized, or the input exceeds the request limit.
-func needsSequence(err error) bool {
-	codes := []wire.Code{wire.CodeUnknownPath, wire.CodeNotFinalized, wire.CodeBodyTooLarge}
-	return slices.Contains(codes, client.CodeOf(err))
-}
-
-// errNotAtomic explains why --atomic does not fall back to separate writes. err satisfies needsSequence.
-func errNotAtomic(err error) error {
-	const what = "nothing was written: --atomic must write everything at once, "
-	switch client.CodeOf(err) {
-	case wire.CodeBodyTooLarge:
-		return errors.New(what + "but the input exceeds the request limit; split it, or use --wait instead")
-	case wire.CodeNotFinalized:
-		return errors.New(what + `but the control plane upgrade is not finalized; run "ecpctl cluster finalize", or use --wait instead`)
-	default:
-		return cli.NeedsUpgrade(errors.New(what + "which this control plane version cannot do; use --wait instead"))
-	}
-}
-
-// writeSequence writes the parts of a plan one by one, and records them in done. It skips the
-// endpoints that the preview found unchanged, because writing them would require a permission.
+// writeSequence writes the parts of a plan that exceeds the request limit one by one, and records
+// them in done. It skips the endpoints that the preview found unchanged, because writing them would
+// require a permission.
 func writeSequence(
 	ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *Plan, tried *wire.Applied, done *Result,
 ) error {
@@ -97,37 +77,20 @@ func prepare(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *P
 	if err != nil {
 		return err
 	}
-	try := func(create bool) error {
-		_, err := f.change(ctx, c, p, client.ChangeOptions{DryRun: true, Force: f.Force, Create: create})
-		return err
-	}
-	live := p.hasLive()
-	if !missing {
-		if live {
-			return try(false)
+	if missing || p.hasLive() {
+		if _, err := f.change(ctx, c, p, client.ChangeOptions{DryRun: true, Force: f.Force, Create: missing}); err != nil {
+			return err
 		}
-		return nil
 	}
-	err = try(true)
-	older := f.needsFleet(err)
-	if err != nil && !older {
-		return err
+	if !missing {
+		return nil
 	}
 	if _, err := c.PutFleet(ctx, f.Fleet, wire.FleetPut{}); err != nil {
 		return err
 	}
 	done.FleetCreated = true
 	env.Say("fleet %s created", f.Fleet)
-	if older && live {
-		return try(false)
-	}
 	return nil
-}
-
-// needsFleet reports whether a dry run has failed only because older nodes require the fleet to
-// exist. Such nodes do not support strategies either.
-func (f *Flags) needsFleet(err error) bool {
-	return f.Strategy == "" && cli.Unsupported(err, cli.PartCreate)
 }
 
 func fleetMissing(ctx context.Context, c *client.Client, fleet string) (bool, error) {
@@ -144,10 +107,7 @@ func refuseFollowed(ctx context.Context, c *client.Client, all []manifest.Live) 
 		return nil
 	}
 	sources, err := client.Collect(c.Sources(ctx))
-	switch {
-	case client.CodeOf(err) == wire.CodeUnknownPath: // older nodes know no sources
-		return nil
-	case err != nil:
+	if err != nil {
 		return err
 	}
 	for _, e := range all {

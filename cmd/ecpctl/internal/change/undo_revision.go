@@ -2,7 +2,6 @@ package change
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 
@@ -74,7 +73,7 @@ func revertRevision(ctx context.Context, env *cli.Env, c *client.Client, f *Flag
 			return err
 		})
 		if err != nil {
-			return nil, explainFailedRevert(ctx, env, c, f, err)
+			return nil, explainFailedRevert(env, f, err)
 		}
 		warnings = changed.Warnings
 		return changed, nil
@@ -95,22 +94,16 @@ func revertRevision(ctx context.Context, env *cli.Env, c *client.Client, f *Flag
 }
 
 // explainFailedRevert offers a rollback where a revert is impossible.
-func explainFailedRevert(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, err error) error {
+func explainFailedRevert(env *cli.Env, f *Flags, err error) error {
+	if client.CodeOf(err) != wire.CodeRevertConflict {
+		return err
+	}
 	rollback := ""
 	if f.revertOf > 1 {
 		rollback = fmt.Sprintf("\nTo undo it together with all later revisions, preview: ecpctl rollback --fleet %s --to %d --dry-run%s",
 			f.Fleet, f.revertOf-1, env.TenantFlag())
 	}
-	switch client.CodeOf(err) {
-	case wire.CodeRevertConflict:
-		return cli.WithHint(err, "Revert the later change first, or make the change with expose or apply."+rollback)
-	case wire.CodeUnknownPath:
-		if _, failed := c.Version(ctx); failed == nil { // otherwise, the URL in --server has a wrong path
-			return cli.WithHint(errors.New("the nodes are older than ecpctl, and cannot revert a single revision; nothing was written"),
-				"Upgrade the nodes to use this command."+rollback)
-		}
-	}
-	return err
+	return cli.WithHint(err, "Revert the later change first, or make the change with expose or apply."+rollback)
 }
 
 // SayRestoredCertificates prints the renewals that a rollback, an abort or a revert has restored.

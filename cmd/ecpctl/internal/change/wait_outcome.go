@@ -70,14 +70,7 @@ func failIfStopped(ctx context.Context, c *client.Client, fleet string, status *
 	return &cli.ExitError{Code: cli.ExitWait, Err: fmt.Errorf("the rollout of revision %d has stopped: %s", r.To, r.Reason)}
 }
 
-// retryLevel is the feature level from which a retry can name its revision.
-const retryLevel = 35
-
-// retryCommand returns the command that retries a failed revision, and no other if the cluster can ensure that.
-func retryCommand(ctx context.Context, env *cli.Env, c *client.Client, fleet string, revision uint64) string {
-	command := "ecpctl rollout retry --fleet " + fleet + env.TenantFlag()
-	if cluster, err := c.Cluster(ctx); err == nil && cluster.FeatureLevel < retryLevel {
-		return command
-	}
-	return fmt.Sprint(command, " --revision ", revision)
+// retryCommand returns the command that retries a failed revision, and no other.
+func retryCommand(env *cli.Env, fleet string, revision uint64) string {
+	return fmt.Sprintf("ecpctl rollout retry --fleet %s%s --revision %d", fleet, env.TenantFlag(), revision)
 }

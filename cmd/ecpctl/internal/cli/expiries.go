@@ -14,7 +14,7 @@ func (env *Env) NoteExpiries(ctx context.Context, c *client.Client, scope string
 	if !env.WantsTable() {
 		return
 	}
-	all, _ := CollectUpTo(c.Expiries(ctx), wire.DefaultLimit) // the note is optional, and older nodes have no such list
+	all, _ := CollectUpTo(c.Expiries(ctx), wire.DefaultLimit) // the note is optional
 	for _, x := range all {
 		if x.Soon {
 			verb := "expires"

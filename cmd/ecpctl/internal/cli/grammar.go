@@ -50,7 +50,7 @@ func GetOne(list *cobra.Command, short, example string, names Completer) *cobra.
 func CompleteGrammar(root *cobra.Command) {
 	for _, noun := range root.Commands() {
 		list := Verb(noun, "list")
-		if list == nil || noun.Hidden {
+		if list == nil {
 			continue
 		}
 		list.Aliases = append(list.Aliases, "ls")

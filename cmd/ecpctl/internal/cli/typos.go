@@ -81,13 +81,13 @@ func similarCommands(parent *cobra.Command, args []string) []*cobra.Command {
 	if len(found) > 0 {
 		return found
 	}
-	// "drain", "certs renew": the command is in another group.
+	// "drain", "secrets renew": the command is in another group.
 	for _, group := range root.Commands() {
-		if cmd := subcommand(group, word); cmd != nil && !group.Hidden {
+		if cmd := subcommand(group, word); cmd != nil {
 			found = append(found, cmd)
 		}
 	}
-	if parent != root && len(found) > 1 { // "certs get": a common verb says nothing about the group
+	if parent != root && len(found) > 1 { // "archive get": a common verb says nothing about the group
 		return nil
 	}
 	return found

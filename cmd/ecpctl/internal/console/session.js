@@ -25,7 +25,7 @@
     admit();
     return;
   }
-  // The console uses the key like a pasted token, so the consoles of older nodes work too.
+  // The console uses the key like a pasted token.
   sessionStorage.setItem("ecp-token", heldKey());
   document.documentElement.dataset.ecpctlKey = storedKey;
 })();

@@ -32,7 +32,7 @@ type Context struct {
 	CA        string `yaml:"ca,omitempty"`
 	Tenant    string `yaml:"tenant,omitempty"`
 	TokenFile string `yaml:"token-file,omitempty"`
-	// Fleet is the default of read-only commands. Older versions reject a file that has this key.
+	// Fleet is the default of read-only commands.
 	Fleet string `yaml:"fleet,omitempty"`
 	// Login is used only if TokenFile is empty. Read it with [Context.ActiveLogin].
 	Login *Login `yaml:"login,omitempty"`

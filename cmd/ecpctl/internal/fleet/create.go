@@ -1,7 +1,6 @@
 package fleet
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -167,20 +166,10 @@ func newLabels(flags []string) (map[string]string, error) {
 	return cli.ParseLabels(flags)
 }
 
-// saveTenant creates a tenant, or changes the one that there is. Older nodes only replace all of it.
+// saveTenant creates a tenant, or updates an existing one.
 func saveTenant(ctx context.Context, c *client.Client, name string, labels map[string]string) (*wire.TenantWritten, error) {
 	w, err := c.PatchTenant(ctx, name, wire.TenantPatch{Labels: labels})
-	switch client.CodeOf(err) {
-	case wire.CodeTenantNotFound:
-	case wire.CodeMethodNotAllowed:
-		old, err := c.GetTenant(ctx, name)
-		if err != nil && client.CodeOf(err) != wire.CodeTenantNotFound {
-			return nil, err
-		}
-		if old != nil && labels == nil {
-			labels = old.Labels
-		}
-	default:
+	if client.CodeOf(err) != wire.CodeTenantNotFound {
 		return w, err
 	}
 	return c.PutTenant(ctx, name, wire.TenantPut{Labels: labels})
@@ -189,33 +178,21 @@ func saveTenant(ctx context.Context, c *client.Client, name string, labels map[s
 // saveFleet is like saveTenant, for a fleet.
 func saveFleet(ctx context.Context, c *client.Client, name string, in wire.FleetPatch) (*wire.FleetWritten, error) {
 	w, err := c.PatchFleet(ctx, name, in)
-	old := &wire.Fleet{}
-	switch client.CodeOf(err) {
-	case wire.CodeFleetNotFound:
-	case wire.CodeMethodNotAllowed:
-		found, err := c.GetFleet(ctx, name)
-		if err != nil && client.CodeOf(err) != wire.CodeFleetNotFound {
-			return nil, err
-		}
-		old = cmp.Or(found, old)
-	default:
+	if client.CodeOf(err) != wire.CodeFleetNotFound {
 		return w, err
 	}
-	if in.Labels != nil {
-		old.Labels = in.Labels
-	}
+	settings := wire.FleetSettings{Strategy: in.Settings.Strategy}
 	if in.Settings.RevisionHistoryLimit != nil {
-		old.Settings.RevisionHistoryLimit = *in.Settings.RevisionHistoryLimit
+		settings.RevisionHistoryLimit = *in.Settings.RevisionHistoryLimit
 	}
 	if in.Settings.SiteCheck != nil {
-		old.Settings.SiteCheck = *in.Settings.SiteCheck
+		settings.SiteCheck = *in.Settings.SiteCheck
 	}
 	if in.Settings.Probe != nil {
-		old.Settings.Probe = *in.Settings.Probe
+		settings.Probe = *in.Settings.Probe
 	}
 	if in.Settings.Changes != nil {
-		old.Settings.Changes = *in.Settings.Changes
+		settings.Changes = *in.Settings.Changes
 	}
-	old.Settings.Strategy = cmp.Or(in.Settings.Strategy, old.Settings.Strategy)
-	return c.PutFleet(ctx, name, wire.FleetPut{Labels: old.Labels, Settings: &old.Settings})
+	return c.PutFleet(ctx, name, wire.FleetPut{Labels: in.Labels, Settings: &settings})
 }

@@ -199,7 +199,7 @@ func noteDocuments(ctx context.Context, env *cli.Env, c *client.Client, fleet st
 		return
 	}
 	for _, err := range c.Documents(ctx, fleet, revision) {
-		if err == nil { // older nodes have no documents
+		if err == nil {
 			env.Note(`the output has generated resources, but not their documents; export those with "ecpctl get documents"`)
 		}
 		return

@@ -166,9 +166,6 @@ func secretTaken(ctx context.Context, c *client.Client, fleet, name string, secr
 	}
 	for f, err := range c.FleetsWithSecret(ctx, name) {
 		if err != nil {
-			if cli.Unsupported(err, cli.PartSecret) {
-				return false, nil
-			}
 			return false, err
 		}
 		if f.Name != fleet {

@@ -47,7 +47,7 @@ func checkImport(ctx context.Context, env *cli.Env, c *client.Client, fleet stri
 
 // validateBootstrap returns the validation errors in a bootstrap. ecpctl does not link Envoy's
 // message definitions, so it sends the bootstrap to the nodes in a dry run, wrapped in a resource
-// that can hold any message. This works with every released version.
+// that can hold any message.
 func validateBootstrap(ctx context.Context, c *client.Client, fleet string, b map[string]any) ([]wire.FieldError, error) {
 	b["@type"] = "type.googleapis.com/envoy.config.bootstrap.v3.Bootstrap"
 	raw, err := json.Marshal(map[string]any{"@type": envoyfile.TypeExtension, "name": "bootstrap", "typed_config": b})

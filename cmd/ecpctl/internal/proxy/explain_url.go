@@ -78,8 +78,6 @@ func siteURLs(ctx context.Context, c *client.Client, fleet, host string) ([]stri
 	for _, pattern := range append(patterns, "*") {
 		page, err := c.Sites(ctx, client.SitesQuery{Fleet: fleet, Host: pattern})
 		switch {
-		case client.CodeOf(err) == wire.CodeUnknownPath: // older nodes have no sites
-			return nil, nil
 		case err != nil:
 			return nil, err
 		case len(page.Items) > 0:

@@ -97,9 +97,6 @@ func (f *filter) deletionQuery(cmd *cobra.Command) (client.ProxyQuery, error) {
 		return q, cli.Misuse("only disconnected proxies can be deleted, so --status cannot be %s", q.Status)
 	}
 	q.Status = wire.StatusDisconnected
-	// Every disconnected proxy matches this filter. It makes older nodes refuse the request, because
-	// they would not mark the lost proxies.
-	q.Exact.Node = new("")
 	return q, nil
 }
 
@@ -160,7 +157,7 @@ func findDeletable(ctx context.Context, c *client.Client, q client.ProxyQuery) (
 	var found candidates
 	for p, err := range c.Proxies(ctx, q) {
 		if err != nil {
-			return found, explainOlder(err, "the nodes do not support deleting proxies by filter; nothing was deleted")
+			return found, err
 		}
 		if p.Lost {
 			found.lost = append(found.lost, p.ID)

@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -78,16 +77,4 @@ func firstGiven(cmd *cobra.Command, names ...string) string {
 		return names[i]
 	}
 	return ""
-}
-
-// explainOlder replaces the error of a node that predates the exact filters, or the regions among them.
-// Their values and the key of the groups have been checked, so newer nodes accept them.
-func explainOlder(err error, problem string) error {
-	if cli.Unsupported(err, "query.region", "query.by") {
-		return cli.NeedsUpgrade(errors.New("the nodes cannot filter or group proxies by region"))
-	}
-	if cli.Unsupported(err, "query.status", "query.zone", "query.build", "query.node", "query.revision", "query.label") {
-		return cli.NeedsUpgrade(errors.New(problem))
-	}
-	return err
 }

@@ -36,8 +36,7 @@ func (o *listOptions) show(ctx context.Context, env *cli.Env, c *client.Client, 
 		return cli.Misuse("--limit must not be negative")
 	}
 	if o.group == "" {
-		err := showUpTo(env, c.Proxies(ctx, q), o.limit, proxyRows)
-		return explainOlder(err, "the nodes can filter proxies only by --fleet, --search, and --status connected, disconnected or rejected")
+		return showUpTo(env, c.Proxies(ctx, q), o.limit, proxyRows)
 	}
 	heading, isLabel := strings.CutPrefix(o.group, "label:")
 	namesLabel := isLabel && heading != ""
@@ -45,13 +44,12 @@ func (o *listOptions) show(ctx context.Context, env *cli.Env, c *client.Client, 
 		return cli.Misuse("--group must be region, zone, build, node, fleet, revision or label:NAME, got %q", o.group)
 	}
 	env.SetCSVColumns(groupColumns)
-	err := showUpTo(env, c.ProxyGroups(ctx, o.group, q), o.limit, func(t *cli.Table, groups ...wire.ProxyGroup) {
+	return showUpTo(env, c.ProxyGroups(ctx, o.group, q), o.limit, func(t *cli.Table, groups ...wire.ProxyGroup) {
 		t.Row(strings.ToUpper(heading), "PROXIES", "SYNCED", "PENDING", "REJECTED", "DISCONNECTED", "NEWEST")
 		for _, g := range groups {
 			t.Row(g.Value, g.Proxies, g.Synced, g.Pending, g.Rejected, g.Disconnected, g.Newest)
 		}
 	})
-	return explainOlder(err, "the nodes cannot group proxies")
 }
 
 // showUpTo prints at most limit items, or all if limit is 0, and says so if there are more.

@@ -3,7 +3,6 @@ package secret
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -20,9 +19,10 @@ func CertificatesCommand(env *cli.Env, others ...*cobra.Command) *cobra.Command 
 	list := certificatesList(env)
 	get := cli.GetOne(list, "Show an automatically renewed certificate", "ecpctl certificates get shop", env.Remote(certificateNames))
 	return cli.Group(&cobra.Command{
-		Use:     "certificates",
-		Aliases: []string{"certificate"},
-		Short:   "Order certificates, list expiry dates and revoke proxy certificates",
+		Use:        "certificates",
+		Aliases:    []string{"certificate"},
+		SuggestFor: []string{"certs"},
+		Short:      "Order certificates, list expiry dates and revoke proxy certificates",
 		Long: `Order certificates from an ACME or local certificate authority (CA), configured with "ecpctl issuers", and
 renew them automatically. A certificate named shop is stored as the secret shop, which listeners use
 like any other secret.
@@ -78,37 +78,13 @@ certificate is issued. An existing secret is kept until the certificate is issue
 		case len(in.Names) == 0:
 			return cli.Misuse("--names is required: specify the DNS names to include in the certificate")
 		}
-		w, err := putCertificate(cmd.Context(), c, args[0], in, old)
+		w, err := c.PutCertificate(cmd.Context(), args[0], in)
 		if err != nil {
 			return err
 		}
 		return ordered(cmd.Context(), env, c, w, cli.PutLine("certificate", w.Name, w.Unchanged), wait.Limit)
 	})
 	return cmd
-}
-
-// putCertificate puts a certificate; old is the existing one, or nil. Older nodes take omitted
-// fleets to mean all fleets and do not know "*", so it spells out what they need.
-func putCertificate(ctx context.Context, c *client.Client, name string, in wire.ManagedCertificatePut,
-	old *wire.ManagedCertificate,
-) (*wire.ManagedCertificateWritten, error) {
-	if len(in.Fleets) == 0 && old != nil {
-		in.Fleets = old.Fleets
-	}
-	if len(in.Fleets) == 0 {
-		secret, err := c.GetSecret(ctx, name)
-		if err == nil {
-			in.Fleets = secret.Fleets
-		} else if client.CodeOf(err) != wire.CodeSecretNotFound {
-			return nil, err
-		}
-	}
-	w, err := c.PutCertificate(ctx, name, in)
-	if client.CodeOf(err) == wire.CodeInvalidName && slices.Equal(in.Fleets, []string{"*"}) {
-		in.Fleets = nil
-		return c.PutCertificate(ctx, name, in)
-	}
-	return w, err
 }
 
 func certificatesRenew(env *cli.Env) *cobra.Command {

@@ -299,7 +299,7 @@ func (u routeUser) addLua() {
 func (r *fleetRoutes) read(ctx context.Context, c *client.Client, fleet string, revision uint64) error {
 	if revision > 0 {
 		documents, err := cli.CollectUpTo(c.Documents(ctx, fleet, revision), 1)
-		if err != nil && client.CodeOf(err) != wire.CodeUnknownPath { // older nodes have none
+		if err != nil {
 			return err
 		}
 		r.hasDocuments = len(documents) > 0

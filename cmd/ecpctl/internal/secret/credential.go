@@ -32,11 +32,6 @@ func putCredential(ctx context.Context, env *cli.Env, c *client.Client, args []s
 		return err
 	}
 	w, err := c.PutCredential(ctx, args[0], in)
-	if f.serverName == "" && cli.Unsupported(err, cli.PartServerName) { // it came from the kubeconfig
-		in.TLSServerName, ignored = "", append(ignored, "the kubeconfig's tls-server-name was ignored, because the control plane "+
-			"does not support it yet; upgrade the nodes, then run this command again")
-		w, err = c.PutCredential(ctx, args[0], in)
-	}
 	if err != nil {
 		return err
 	}

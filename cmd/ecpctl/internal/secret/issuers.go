@@ -244,10 +244,6 @@ need a new binding, first store one in each issuer with "ecpctl issuers put".`,
 			}
 		}
 		r, err := c.RotateIssuersWith(cmd.Context(), o)
-		if cli.Unsupported(err, cli.PartForce) { // older nodes always rotate regardless
-			o.Force = false
-			r, err = c.RotateIssuersWith(cmd.Context(), o)
-		}
 		if err != nil {
 			return err
 		}

@@ -2,7 +2,6 @@ package secret
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -31,9 +30,6 @@ func putLocalIssuer(env *cli.Env, cmd *cobra.Command, c *client.Client, name str
 		return cli.Misuse("--local needs at least one domain, such as home.arpa")
 	}
 	w, err := c.PutIssuer(cmd.Context(), name, wire.IssuerPut{Local: &wire.LocalCAPut{Domains: domains}})
-	if cli.Unsupported(err, "local") {
-		return cli.NeedsUpgrade(errors.New("the nodes do not support --local"))
-	}
 	err = env.ShowResult(w, err, func(t *cli.Table) { t.Line("%s", cli.Clean(cli.PutLine("issuer", w.Name, w.Unchanged))) })
 	if err == nil && !w.Unchanged && env.WantsTable() {
 		env.Note("New sites in its domains get their certificates from this CA. Clients must trust its root: %s", RootCommand(env, name))

@@ -112,9 +112,8 @@ func pastServiceNames(ctx context.Context, c *client.Client, l cli.PartialLine) 
 	if err != nil {
 		return nil, err
 	}
-	// Older nodes cannot list these.
-	deleted, _ := cli.NamesOf(c.DeletedEndpoints(ctx), func(x wire.Endpoints) string { return x.Service })
-	return append(values, deleted...), nil
+	deleted, err := cli.NamesOf(c.DeletedEndpoints(ctx), func(x wire.Endpoints) string { return x.Service })
+	return append(values, deleted...), err
 }
 
 func endpointVersions(ctx context.Context, c *client.Client, l cli.PartialLine) (values []string, err error) {

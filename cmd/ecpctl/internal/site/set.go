@@ -220,9 +220,6 @@ func (r *setRun) explainFailure(err error) error {
 	if !ok {
 		return err
 	}
-	if problem.Code == wire.CodeUnknownField { // ecpctl sends only fields that some version knows
-		return cli.NeedsUpgrade(change.RelocateError(err, r.file.Locate))
-	}
 	actions := takeActions(problem)
 	hint := hintForSet(problem)
 	if isForceable(problem) {

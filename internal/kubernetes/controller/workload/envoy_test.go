@@ -145,7 +145,7 @@ func (h *harness) checkRenewal(old *corev1.Secret) {
 	for range 2 {
 		next := h.newSecret(h.cas)
 		h.mount(next)
-		h.prints("", "certs", "revoke", h.write("old.crt", string(old.Data[corev1.TLSCertKey])), "-m", "replaced")
+		h.prints("", "certificates", "revoke", h.write("old.crt", string(old.Data[corev1.TLSCertKey])), "-m", "replaced")
 		block, _ := pem.Decode(next.Data[corev1.TLSCertKey])
 		h.prints(fmt.Sprintf("%x", sha256.Sum256(block.Bytes)), "proxies", "public-ecp-a", "-o", "json")
 		old = next
