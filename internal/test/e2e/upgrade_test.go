@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -75,6 +74,12 @@ func (c *cluster) same(when string, before past, until time.Time) {
 // its ecpctl manages the new nodes.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
+	t.Run("unfinalized", func(t *testing.T) { upgrade(t, fsm.FloorLevel-1) })
+	t.Run("finalized", func(t *testing.T) { upgrade(t, fsm.SupportedLevel) })
+}
+
+// upgrade upgrades a cluster whose feature level is maxLevel, or the release's if that is lower.
+func upgrade(t *testing.T, maxLevel uint32) {
 	dir := releasedBin(t)
 	key := filepath.Join(t.TempDir(), "secrets.key")
 	if err := os.WriteFile(key, []byte(base64.StdEncoding.EncodeToString(make([]byte, 32))), 0o600); err != nil {
@@ -83,12 +88,8 @@ func TestUpgrade(t *testing.T) {
 	database := local.TestDatabase(t)
 	c := newCluster(t, 3, database, "--secrets-key-file", key)
 	old, now := filepath.Join(dir, "envoy-control-plane"), c.options[0].Bin
-	for i := range c.options { // without the checking proxy: the old API differs from the OpenAPI document
-		c.options[i].Bin = old
-		c.urls[i] = "http://127.0.0.1:" + strconv.Itoa(c.options[i].Ports.HTTP)
-	}
 	c.shortenCheckPeriod()
-	c.start()
+	c.startReleased(old, maxLevel)
 	agree := c.watchStates()
 
 	site := c.exposeSite(filepath.Join(dir, "ecpctl"))
@@ -105,29 +106,23 @@ func TestUpgrade(t *testing.T) {
 	stopLoad := startLoad(t, port)
 	until := time.Now()
 	before := c.ask(until)
-	var is struct {
-		Level uint32 `json:"feature_level"`
-	}
-	if err := get(c.urls[0]+"/api/v1/cluster", &is); err != nil {
-		t.Fatal(err)
-	}
+	level := max(c.featureLevel(0), fsm.FloorLevel)
 
 	written := c.write(func() {
 		for i := range c.nodes {
 			c.runs(i, now)
+			c.awaitFeatureLevel(i, level) // the first node makes a leader of the release raise it
 		}
 		c.same("after the update", before, until)
 		c.watchStates()() // under load
-		if is.Level < fsm.LevelIdentity {
-			c.ecpctl(1, "", "bindings", "put", "ann", "--subject", "ann", "--role", "viewer") // refused until the upgrade is finalised
-		}
-		c.runs(0, old) // the old version still works
+		c.runs(0, old)    // the old version still works
 		c.runs(0, now)
+		c.awaitFeatureLevel(0, level)
 		c.finalize()
 	})
 	c.ecpctl(0, "", "bindings", "put", "ann", "--subject", "ann", "--role", "viewer")
 	c.same("after finalize", before, until)
-	if is.Level < fsm.SupportedLevel {
+	if level < fsm.SupportedLevel {
 		c.refuses(old)
 	}
 	for i := range written {
@@ -145,7 +140,7 @@ func TestUpgrade(t *testing.T) {
 	site.manage()
 	testkit.Eventually(t, "the archive has every event once", func() error { return local.ArchivedOnce(t.Context(), c.urls[0], database) })
 
-	c.ecpctl(0, "", "restore", backup, "--force", "--yes") // old versions did not sign
+	c.ecpctl(0, "", "restore", backup, "--yes")
 	c.same("after the restore", before, until)
 	agree()
 	if requests, failed := stopLoad(); len(failed) > 0 || requests == 0 {
