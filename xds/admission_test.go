@@ -232,19 +232,6 @@ func TestHelloTimeout(t *testing.T) {
 	})
 }
 
-func TestDeprecatedHelloTimeout(t *testing.T) {
-	for _, tc := range []struct{ hello, first, want time.Duration }{
-		{0, 0, time.Hour},
-		{time.Second, 0, time.Second},
-		{time.Second, time.Minute, time.Minute},
-	} {
-		s := New(Config{HelloTimeout: tc.hello, FirstRequestTimeout: tc.first}, Deps{})
-		if got := s.config.FirstRequestTimeout; got != tc.want {
-			t.Errorf("HelloTimeout %v, FirstRequestTimeout %v: the timeout is %v, want %v", tc.hello, tc.first, got, tc.want)
-		}
-	}
-}
-
 // manyNames returns n names of about 100 bytes.
 func manyNames(n int) []string {
 	names := make([]string, n)

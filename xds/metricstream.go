@@ -25,16 +25,10 @@ type Metrics interface {
 	// Open starts a stream of a proxy that is in the replicated state. An error means that there
 	// are too many; the proxy gets its text.
 	Open(tenant, fleet, proxy string) (MetricStream, error)
-}
-
-// instanceMetrics is an optional interface of Metrics for Envoys that an agent runs. Two of them
-// overlap during an upgrade, and must not compete for the proxy's limit on series.
-type instanceMetrics interface {
+	// OpenInstance is like Open, for an Envoy that an agent runs. Two of them overlap during an
+	// upgrade, and must not compete for the proxy's limit on series.
 	OpenInstance(tenant, fleet, proxy string) (MetricStream, error)
 }
-
-// storingStream is an optional interface of MetricStream, for proxies whose metrics must not be stored.
-type storingStream interface{ SkipStorage() }
 
 // MetricStream receives the messages of one stream, on the goroutine that reads it. It must not
 // block.
@@ -43,6 +37,8 @@ type MetricStream interface {
 	// valid until Take returns. It returns what the proxy has served since the message before, so that
 	// this package need not decode the message too. An error means that the message is invalid.
 	Take(message []byte, now time.Time) (*fsmpb.Traffic, error)
+	// SkipStorage is called before Take if the proxy's metrics must not be stored.
+	SkipStorage()
 	Close()
 }
 
@@ -93,16 +89,16 @@ func (s *Server) serveMetrics(rpc grpc.ServerStream) error {
 		return err
 	}
 	open := s.deps.Metrics.Open
-	if m, ok := s.deps.Metrics.(instanceMetrics); ok && info.instance != "" {
-		open = m.OpenInstance
+	if info.instance != "" {
+		open = s.deps.Metrics.OpenInstance
 	}
 	to, err := open(id.Tenant, id.Fleet, id.Proxy)
 	if err != nil {
 		return status.Error(codes.ResourceExhausted, err.Error())
 	}
 	defer to.Close()
-	if stream, ok := to.(storingStream); ok && info.liveMetricsOnly {
-		stream.SkipStorage()
+	if info.liveMetricsOnly {
+		to.SkipStorage()
 	}
 	defer s.trackMetricStream(rpc, id)()
 	for message := first; ; message = in.bytes() {

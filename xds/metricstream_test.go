@@ -42,6 +42,11 @@ func (m *meters) Open(tenant, fleet, proxy string) (MetricStream, error) {
 	return &meter{meters: m, proxy: tenant + "/" + fleet + "/" + proxy}, nil
 }
 
+// OpenInstance implements Metrics.
+func (m *meters) OpenInstance(tenant, fleet, proxy string) (MetricStream, error) {
+	return m.Open(tenant, fleet, proxy)
+}
+
 func (m *meters) len() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -80,7 +85,7 @@ func (m *meter) Take(message []byte, now time.Time) (*fsmpb.Traffic, error) {
 	return &fsmpb.Traffic{Requests: float64(len(in.EnvoyMetrics))}, nil
 }
 
-// SkipStorage implements storingStream.
+// SkipStorage implements MetricStream.
 func (m *meter) SkipStorage() { m.proxy += " (not stored)" }
 
 // Close implements MetricStream.

@@ -98,7 +98,7 @@ func (st *stream) earlierRecord() *fsmpb.Proxy {
 	return row
 }
 
-// UsesCDS implements the optional part of session.Host. Only a record from before this stream is evidence.
+// UsesCDS implements session.Host. Only a record from before this stream is evidence.
 // A proxy that also has streams of single services may get its clusters on one of those.
 func (st *stream) UsesCDS(usesLDS bool) bool {
 	row := st.earlierRecord()

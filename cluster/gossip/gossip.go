@@ -182,11 +182,6 @@ func (g *Gossip) Publish() {
 	}
 }
 
-// Tell publishes the metadata if it has changed.
-//
-// Deprecated: Use [Gossip.Publish].
-func (g *Gossip) Tell() { g.Publish() }
-
 // Members returns the live members, this node included, sorted by server id.
 func (g *Gossip) Members() []Member {
 	g.mu.Lock()

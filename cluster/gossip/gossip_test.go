@@ -112,8 +112,8 @@ func TestMembersFindEachOtherWithoutTheirSeed(t *testing.T) {
 	testkit.Until(t, "two members", func() bool { return len(third.Members()) == 2 })
 }
 
-// Run is not started, so only Tell can publish the change.
-func TestDeprecatedTell(t *testing.T) {
+// Run is not started, so only Publish can publish the change.
+func TestPublish(t *testing.T) {
 	var streams atomic.Uint32
 	g := New(Config{
 		Bind: "127.0.0.1", Port: free(t, 1)[0], Advertise: "127.0.0.1", Log: slog.New(slog.DiscardHandler),
@@ -130,7 +130,7 @@ func TestDeprecatedTell(t *testing.T) {
 		}
 	})
 	streams.Store(42)
-	g.Tell()
+	g.Publish()
 	testkit.Until(t, "the new metadata is published", func() bool {
 		members := g.Members()
 		return len(members) == 1 && members[0].Meta.Streams == 42

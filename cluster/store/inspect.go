@@ -24,10 +24,6 @@ type Damage struct {
 	WayOut string
 	// Harmless says that the node can start anyway, without loss of data.
 	Harmless bool
-	// Spare is the former name of Harmless. Inspect sets both, and Sound accepts either.
-	//
-	// Deprecated: Use Harmless.
-	Spare bool
 }
 
 // Inspection is the content of a node's stores.
@@ -91,11 +87,10 @@ func Inspect(dir string, entry func(*Inspection, *raft.Log)) (*Inspection, error
 
 // Sound reports whether a node can start from these files.
 func (i *Inspection) Sound() bool {
-	return !slices.ContainsFunc(i.Damage, func(d Damage) bool { return !d.Harmless && !d.Spare })
+	return !slices.ContainsFunc(i.Damage, func(d Damage) bool { return !d.Harmless })
 }
 
 func (i *Inspection) damage(d Damage) {
-	d.Spare = d.Harmless
 	if d.WayOut == "" {
 		d.WayOut = WayOut
 	}

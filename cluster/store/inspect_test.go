@@ -189,21 +189,6 @@ func TestInspectNamesEachDamage(t *testing.T) {
 	}
 }
 
-func TestDeprecatedSpare(t *testing.T) {
-	dir, newest := filled(t)
-	flip(t, dir, newest, snapshotBody)
-	if i, _ := inspect(t, dir); len(i.Damage) != 1 || !i.Damage[0].Spare || !i.Damage[0].Harmless {
-		t.Errorf("a corrupt snapshot that the log covers: got %+v, want Spare and Harmless", i.Damage)
-	}
-	remove(t, dir, stableFile)
-	if i, _ := inspect(t, dir); len(i.Damage) == 0 || i.Damage[0].Spare || i.Sound() {
-		t.Errorf("a missing vote file: got %+v, want damage that is not Spare", i.Damage)
-	}
-	if i := (&Inspection{Damage: []Damage{{Spare: true}}}); !i.Sound() {
-		t.Error("Sound ignores Spare")
-	}
-}
-
 func remove(t *testing.T, dir, name string) {
 	t.Helper()
 	if err := os.Remove(filepath.Join(dir, name)); err != nil {

@@ -26,6 +26,7 @@ type Follower interface {
 	State() raft.RaftState
 	CurrentTerm() uint64
 	LastIndex() uint64
+	AppliedIndex() uint64
 	LeaderWithID() (raft.ServerAddress, raft.ServerID)
 }
 

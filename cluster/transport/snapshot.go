@@ -81,11 +81,6 @@ type coverage struct {
 	end uint64
 }
 
-// applier is implemented by Raft. It is separate because Follower, a released interface, cannot grow.
-type applier interface{ AppliedIndex() uint64 }
-
-var _ applier = (*raft.Raft)(nil)
-
 // fork records that the log of a term's leader contradicts one of the server's snapshots.
 type fork struct{ leaderTerm, index, term uint64 }
 
@@ -98,9 +93,7 @@ func (t *Raft) ownSnapshot(leaderTerm uint64) coverage {
 	c := coverage{index: index, term: term, end: index}
 	// Before Attach, the snapshot is the one that Raft loads when it starts.
 	if f := t.follower.Load(); f != nil {
-		if r, ok := (*f).(applier); ok {
-			c.end = min(index, r.AppliedIndex())
-		}
+		c.end = min(index, (*f).AppliedIndex())
 	}
 	return c
 }

@@ -96,6 +96,7 @@ type status struct {
 func (f *follower) State() raft.RaftState { return f.now.Load().state }
 func (f *follower) CurrentTerm() uint64   { return f.now.Load().term }
 func (f *follower) LastIndex() uint64     { return 7 }
+func (f *follower) AppliedIndex() uint64  { return 7 }
 func (f *follower) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
 	s := f.now.Load()
 	return s.addr, s.leader

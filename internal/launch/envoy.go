@@ -96,13 +96,7 @@ type EnvoyOptions struct {
 	Epoch int
 	// DrainSeconds is how long a replaced listener keeps its connections. The default is 1.
 	DrainSeconds int
-	// ComponentLogLevel refines LogLevel, as in "upstream:debug".
-	//
-	// Deprecated: Use the /logging endpoint of Envoy's admin interface.
-	ComponentLogLevel string
 	// Concurrency is the number of worker threads; 0 means 1.
-	//
-	// Deprecated: One worker is enough for development and tests.
 	Concurrency int
 }
 
@@ -156,9 +150,6 @@ func envoyArgs(o EnvoyOptions, bootstrap, admin string) []string {
 		"--concurrency", strconv.Itoa(max(1, o.Concurrency)),
 		"--log-level", cmp.Or(o.LogLevel, "info"),
 		"--drain-time-s", strconv.Itoa(cmp.Or(o.DrainSeconds, 1)), "--parent-shutdown-time-s", "2",
-	}
-	if o.ComponentLogLevel != "" {
-		args = append(args, "--component-log-level", o.ComponentLogLevel)
 	}
 	if o.BaseID != 0 {
 		return append(args, "--base-id", strconv.Itoa(o.BaseID), "--restart-epoch", strconv.Itoa(o.Epoch))

@@ -84,36 +84,23 @@ func (m Moment) ignoresRejection(t *typeState) bool {
 // BlamedRevision returns the revision against which a rejection is reported. The state fails that
 // revision's rollout, so it is the baseline unless the rejection counts against the change.
 func (m Moment) BlamedRevision(r Rejected) uint64 {
-	m.baseline = m.baselineOfRevision(r.Revision)
+	m.baseline = m.host.Baseline(r.Revision)
 	if t := m.find(r.TypeUrl); t != nil && m.ignoresRejection(t) {
 		return m.baseline.Revision.Info.GetRevision()
 	}
 	return r.Revision
 }
 
-// baselineHost is a Host that knows the rollouts. With any other, every rejection counts.
-type baselineHost interface {
-	// Baseline returns the baseline against which a revision is judged, or nil.
-	Baseline(revision uint64) *Baseline
-}
-
-func (s *Session) baselineOfRevision(revision uint64) *Baseline {
-	if host, ok := s.host.(baselineHost); ok {
-		return host.Baseline(revision)
-	}
-	return nil
-}
-
 func (s *Session) baselineOf(v *content.View) *Baseline {
 	if v == nil {
 		return nil
 	}
-	return s.baselineOfRevision(v.Revision)
+	return s.host.Baseline(v.Revision)
 }
 
 // isProven reports whether a revision has passed its checks, which makes it its own baseline.
 func (s *Session) isProven(revision uint64) bool {
-	b := s.baselineOfRevision(revision)
+	b := s.host.Baseline(revision)
 	return b != nil && b.Revision.Info.GetRevision() == revision
 }
 

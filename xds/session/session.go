@@ -49,6 +49,14 @@ type Host interface {
 	// Stale returns a log index that this node has applied if the proxy may have seen a later state
 	// than the node's, and otherwise 0.
 	Stale() uint64
+	// Baseline returns the baseline against which a revision is judged. If it is nil, every rejection counts.
+	Baseline(revision uint64) *Baseline
+	// RevisionBeforeCanary returns the revision that a rollout replaces, if the given revision is in
+	// that rollout's canary step. Otherwise, it returns nil.
+	RevisionBeforeCanary(revision uint64) *fsm.Revision
+	// UsesCDS reports whether the proxy is an Envoy that is known to get its clusters on its aggregated
+	// stream. usesLDS says whether this stream subscribes to listeners.
+	UsesCDS(usesLDS bool) bool
 }
 
 // StreamInfo describes the stream of a session.

@@ -76,6 +76,9 @@ func (w *world) Rejection(string) *fsmpb.Rejection              { return nil }
 func (w *world) NamesOf(uint64, string) []string                { return nil }
 func (w *world) RevisionsBelow(uint64) []*fsm.Revision          { return nil }
 func (w *world) Stale() uint64                                  { return 0 }
+func (w *world) Baseline(uint64) *Baseline                      { return nil }
+func (w *world) RevisionBeforeCanary(uint64) *fsm.Revision      { return nil }
+func (w *world) UsesCDS(bool) bool                              { return false }
 
 func (w *world) NextView() *content.View {
 	w.stable = nil

@@ -66,7 +66,7 @@ func (m Moment) unknownClusterInListeners() *brokenRoute {
 			if _, exists := m.view.Source.Resource(fsm.TypeCluster, ref.Name); exists {
 				continue
 			}
-			before := m.revisionBeforeCanary()
+			before := m.host.RevisionBeforeCanary(m.view.Revision)
 			if before == nil {
 				return nil
 			}
@@ -87,20 +87,6 @@ func (m Moment) acceptedByName(url string) []string {
 		return nil
 	}
 	return t.sub.Names
-}
-
-// canaryHost is a Host that knows the steps of rollouts. With any other, listeners are not checked.
-type canaryHost interface {
-	// RevisionBeforeCanary returns the revision that a rollout replaces, if the given revision is in
-	// that rollout's canary step. Otherwise, it returns nil.
-	RevisionBeforeCanary(revision uint64) *fsm.Revision
-}
-
-func (m Moment) revisionBeforeCanary() *fsm.Revision {
-	if host, ok := m.host.(canaryHost); ok {
-		return host.RevisionBeforeCanary(m.view.Revision)
-	}
-	return nil
 }
 
 // requiresCluster reports whether an encoded API listener has a route that sends calls to a cluster,

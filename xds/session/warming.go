@@ -16,13 +16,6 @@ import (
 // The stream alone cannot tell such an Envoy from one with static clusters, which ignores the response.
 // The host knows which types the proxy used before.
 
-// clusterHost is an optional part of [Host].
-type clusterHost interface {
-	// UsesCDS reports whether the proxy is an Envoy that is known to get its clusters on its aggregated
-	// stream. usesLDS says whether this stream subscribes to listeners.
-	UsesCDS(usesLDS bool) bool
-}
-
 // Warming says that the proxy is sent clusters that it has not asked for.
 type Warming struct{}
 
@@ -34,8 +27,7 @@ func (s *Session) IsWarming() bool {
 	if !s.Aggregated() || !s.resumed {
 		return false
 	}
-	host, ok := s.host.(clusterHost)
-	return ok && host.UsesCDS(s.role(content.RoleListener) != nil)
+	return s.host.UsesCDS(s.role(content.RoleListener) != nil)
 }
 
 // unaskedClusters returns the state of the clusters that a stream without a subscription is sent, or nil.

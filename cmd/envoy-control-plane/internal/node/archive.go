@@ -87,7 +87,7 @@ func (m metricsSink) Open(tenant, fleet, proxy string) (xds.MetricStream, error)
 	return metricStream(m.collector.Open(tenant, fleet, proxy))
 }
 
-// OpenInstance implements the optional method of xds.Metrics for Envoys that an agent runs.
+// OpenInstance implements xds.Metrics.
 func (m metricsSink) OpenInstance(tenant, fleet, proxy string) (xds.MetricStream, error) {
 	return metricStream(m.collector.OpenInstance(tenant, fleet, proxy))
 }
