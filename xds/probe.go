@@ -59,8 +59,6 @@ type streamProbes struct {
 	lastEnded string
 	// failed is set if the proxy logged nothing for its last probe, for example because it rejected it.
 	failed bool
-	// agentCheckedAt is when the proxy's agent was last known to support probes.
-	agentCheckedAt time.Time
 }
 
 // runningProbe is a probe whose resources are in a stream's view.

@@ -440,31 +440,14 @@ func TestProbeChoosesAProxy(t *testing.T) {
 	})
 }
 
-func TestNoProbeBesideOlderNodes(t *testing.T) {
-	simulated(t, func(t *testing.T) {
-		p := &probed{fixture: newFixture(t)}
-		_, p.sender = p.startProbingNode(func(context.Context, *fsmpb.Query) (*fsmpb.Answer, error) {
-			return nil, fsm.Refusal(fsm.CodeInvalid, "unknown query")
-		})
-		p.replace(staticCluster(t, "a", 1), listener(t, "l", 80))
-		p.start("p1", adsDelta)
-		send(t.Context(), p.sender, oneRequest()).wantNoResult(t, "no proxy")
-	})
-}
-
-func TestProbeSkipsOlderAgentsAndStandby(t *testing.T) {
+func TestProbeSkipsStandby(t *testing.T) {
 	simulated(t, func(t *testing.T) {
 		m, old := newMachine(t)
 		old.close()
 		m.replace(staticCluster(t, "a", 1), listener(t, "l", 80))
-		report := &fsmpb.AgentReport{Proxy: "p0", Enrolment: "first", At: 1, Facts: []byte(`{"orders": true}`)}
-		second, sender := m.startProbingNode(func(context.Context, *fsmpb.Query) (*fsmpb.Answer, error) {
-			return &fsmpb.Answer{Answer: &fsmpb.Answer_Agents{Agents: &fsmpb.AgentsAnswer{Agents: []*fsmpb.AgentReport{report}}}}, nil
-		})
+		second, sender := m.startProbingNode()
 		p := &probed{fixture: m.fixture, sender: sender, second: m.dial(second)}
 		e := newFakeEnvoy("p0", m.connectOn(m.dialAs(m.cert), adsDelta, asEnvoy(instanceNode("new"))))
-		send(t.Context(), sender, oneRequest()).wantNoResult(t, "no proxy")
-		report.Facts = []byte(`{"probes": true}`)
 		p.complete(e)
 		m.standby("new")
 		send(t.Context(), sender, oneRequest()).wantNoResult(t, "no proxy")

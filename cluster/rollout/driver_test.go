@@ -31,8 +31,6 @@ type fake struct {
 	answers map[string]*fsmpb.ProxySync
 	// step and rest are what the proxies have served.
 	step, rest *fsmpb.Served
-	// oldNode omits the canaries from answers, like a node that predates fsm.LevelCanaries.
-	oldNode bool
 	// failed are the nodes that do not respond.
 	failed map[string]error
 	// queries counts the calls of Gather.
@@ -73,7 +71,7 @@ func (f *fake) Gather(ctx context.Context, q *fsmpb.Query) ([]*fsmpb.Answer, map
 	answers := maps.Clone(f.answers)
 	f.mu.Unlock()
 	for p := range st.ProxiesOf("default", "edge") {
-		if len(p.Streams) > 0 && slices.Contains(q.GetRollout().Canaries, p.Id) && !f.oldNode {
+		if len(p.Streams) > 0 && slices.Contains(q.GetRollout().Canaries, p.Id) {
 			synced := &fsmpb.ProxySync{Proxy: p.Id, State: fsmpb.ProxySync_SYNCED}
 			x := proto.CloneOf(cmp.Or(answers[p.Id], synced))
 			x.AppliedMs = settleTime.Milliseconds()
@@ -474,18 +472,6 @@ func TestDismissedProxyIsReplacedWithoutTrial(t *testing.T) {
 		f.do(&fsmpb.Command{Op: &fsmpb.Command_DropNode{DropNode: &fsmpb.DropNode{Node: "n", ThroughStart: 1}}})
 		time.Sleep(31 * time.Second)
 		if r := f.rollout(); !slices.Contains(r.Steps[0].Silent, second) {
-			t.Errorf("%v", r)
-		}
-	})
-}
-
-// Until the upgrade is finalized, some nodes may be unable to name their canaries.
-func TestOlderNodeVouchesByCount(t *testing.T) {
-	t.Parallel()
-	drivenAt(t, fsm.LevelCanaries-1, func(t *testing.T, f *fake) {
-		f.oldNode = true
-		f.change("2")
-		if r := f.rollout(); r.SpreadAt == 0 {
 			t.Errorf("%v", r)
 		}
 	})

@@ -347,10 +347,8 @@ func (j *joining) waitForEnvoy(ctx context.Context) (agent.Status, error) {
 
 // hasStarted reports whether Envoy serves and, unless it is drained, its health URL says so.
 func hasStarted(f agentapi.Facts) bool {
-	if f.Health == nil { // The running agent is an earlier release.
-		return f.Envoy.State == "live"
-	}
-	return f.Envoy.State == "draining" || f.Health.State == agentapi.HealthServing
+	serving := f.Health != nil && f.Health.State == agentapi.HealthServing
+	return serving || f.Envoy.State == "draining"
 }
 
 // fleetName omits the default tenant.

@@ -20,7 +20,7 @@ func RouteName(m *wire.RouteMetrics) string { return names.RouteStat(m.VirtualHo
 const clusterPrefix = "cluster\n"
 
 // ClusterName returns the name with which a query for routes selects a cluster, and that of the row in
-// the answer. Nodes below feature level 23 return no such row.
+// the answer.
 func ClusterName(statName string) string { return clusterPrefix + statName }
 
 // answerRoutes is like answer, for routes. People compare these counts with the requests that they

@@ -63,7 +63,7 @@ type Trend struct {
 // Unix epoch, or 0.
 type LastReports struct{ Success, Error, Unanswered int64 }
 
-// LastReports covers the named routes. It lacks the proxies of nodes that are too old to send these times.
+// LastReports covers the named routes.
 func (r *Routes) LastReports(names []string) (out LastReports) {
 	for _, name := range names {
 		for _, t := range r.trends[name] {
@@ -160,7 +160,7 @@ func worseHosts(a, b *trafficpb.Hosts) *trafficpb.Hosts {
 	return b
 }
 
-// Trend sums the named routes. It lacks the proxies of nodes that are too old to send trends.
+// Trend sums the named routes.
 func (r *Routes) Trend(names []string) (out Trend) {
 	for _, name := range names {
 		for _, t := range r.trends[name] {

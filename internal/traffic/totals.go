@@ -91,7 +91,7 @@ func MergeTotals(answers []*trafficpb.Answer, now time.Time) wire.TrafficTimelin
 	return out
 }
 
-// totalsOf returns the trend of answerTotals, or nil if the answer is from a node that is too old for it.
+// totalsOf returns the trend of answerTotals, or nil if the answer has none.
 func totalsOf(f *trafficpb.Fleet) *trafficpb.Trend {
 	if len(f.GetRows()) != 1 {
 		return nil

@@ -21,7 +21,8 @@ type Facts struct {
 	// Orders is set if the agent carries out orders. Order describes the latest one, until the next.
 	Orders bool         `json:"orders,omitempty"`
 	Order  *OrderResult `json:"order,omitempty"`
-	// Probes is set if the agent ignores the listeners and clusters of probes.
+	// Probes is set if the agent ignores the listeners and clusters of probes. It is always set,
+	// because nodes of the previous release send no probes to an agent without it.
 	Probes bool `json:"probes,omitempty"`
 	// CannotOverlap is the reason why a second Envoy cannot run beside the active one, if there is one.
 	CannotOverlap string `json:"cannot_overlap,omitempty"`

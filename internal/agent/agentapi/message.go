@@ -159,7 +159,7 @@ type SyncResponse struct {
 	// is none. They differ during a rollout.
 	Revision       uint64 `json:"revision"`
 	StableRevision uint64 `json:"stable_revision"`
-	// Drain is nil if the node is too old to know about drains.
+	// Drain is nil if the agent has just been removed.
 	Drain *Drain `json:"drain,omitempty"`
 	// Snapshot describes the snapshot that this node would send. It is nil if the fleet has no stable
 	// revision or the node cannot decrypt one of its secrets; the agent then keeps its cache.

@@ -107,7 +107,7 @@ func Status(st *fsm.State, answers []*fsmpb.Answer, failed map[string]error) *wi
 		}
 	}
 	for _, node := range slices.Sorted(maps.Keys(failed)) {
-		out.Missing = append(out.Missing, wire.MissingNode{Node: node, Reason: "it is unreachable, or runs an older version"})
+		out.Missing = append(out.Missing, wire.MissingNode{Node: node, Reason: "it is unreachable"})
 	}
 	if at := st.EvictedCertificateSeenAt(); at > 0 {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("proxies with certificates were connected until %s, but their records "+

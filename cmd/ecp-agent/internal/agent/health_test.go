@@ -21,7 +21,7 @@ func TestLaggingNodeDoesNotChangeTheDrainFlag(t *testing.T) {
 	}{
 		{&agentapi.Drain{Drained: true, AsOf: 20}, true},
 		{&agentapi.Drain{AsOf: 10}, true},
-		{nil, true}, // from an older node
+		{nil, true}, // after the agent's removal
 		{&agentapi.Drain{AsOf: 30}, false},
 		{&agentapi.Drain{Drained: true, AsOf: 20}, false},
 	} {

@@ -162,9 +162,6 @@ func readKeyStatus(ctx context.Context, api *client.Client) (*wire.Cluster, *wir
 		return nil, nil, err
 	}
 	status, err := api.ClusterKeys(ctx)
-	if client.CodeOf(err) == wire.CodeUnknownPath {
-		err = errors.New("it runs an older version; restart it")
-	}
 	return members, status, err
 }
 

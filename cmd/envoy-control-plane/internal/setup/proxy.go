@@ -50,9 +50,7 @@ func (m *machine) checkProxy(ctx context.Context) error {
 		return err
 	}
 	s := agent.status(ctx)
-	// An agent of an earlier release does not list its CAs. Its join command makes the same check.
-	unknown := len(s.CAKeyHashes) == 0 && exists(m.path(nodeCAFile))
-	if s.joined() && !unknown && !slices.ContainsFunc(s.CAKeyHashes, m.trusts) {
+	if s.joined() && !slices.ContainsFunc(s.CAKeyHashes, m.trusts) {
 		return fmt.Errorf("this machine is already proxy %s of fleet %s in another cluster (%s), so nothing was changed; "+
 			"omit --proxy, or first stop that proxy and remove it from its cluster: %s",
 			s.ID, s.Fleet, strings.Join(s.Nodes, ", "), agent.command("leave"))

@@ -39,7 +39,7 @@ type agentStatus struct {
 	ID          string          `json:"id"`
 	AgentPID    int             `json:"agent_pid"`
 	Nodes       []string        `json:"nodes"`
-	CAKeyHashes [][]byte        `json:"ca_key_hashes"` // missing in earlier releases
+	CAKeyHashes [][]byte        `json:"ca_key_hashes"`
 	Instances   []envoyInstance `json:"instances"`
 	Facts       agentapi.Facts  `json:"facts"`
 }
