@@ -249,8 +249,9 @@ func (a *Archive) hasAuditEntry(ctx context.Context, conn *pgx.Conn, table strin
 	return exists, err
 }
 
-// auditRows converts a batch. Below LevelRevocations, an older node may read the rows, and would
-// identify an outsider to the tenant's admins. Such a row therefore belongs to no tenant.
+// auditRows converts a batch. Audit entries bypass Raft, so they are also stored below fsm.FloorLevel.
+// Below fsm.LevelRevocations, the column that hides an outsider from the tenant's admins may not exist
+// yet, and older nodes ignore it. Such a row therefore belongs to no tenant.
 func (a *Archive) auditRows(batch []wire.AuditEntry) (columns []string, rows [][]any) {
 	st := a.cluster.State()
 	hasOutsiders := slices.ContainsFunc(batch, func(e wire.AuditEntry) bool { return e.Outsider })

@@ -1,7 +1,6 @@
 package archive_test
 
 import (
-	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -37,16 +36,12 @@ type disks struct {
 	changes []string
 }
 
-func newRevertible(t *testing.T, level uint32) *revertible {
+func newRevertible(t *testing.T) *revertible {
 	r := &revertible{t: t, dsn: local.TestDatabase(t), disks: disks{log: newLog(t, "c", "e")}}
-	r.raise(level)
+	r.log.do(&fsmpb.Command{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: fsm.SupportedLevel}}})
 	r.change(3)
 	r.archive()
 	return r
-}
-
-func (r *revertible) raise(level uint32) {
-	r.log.do(&fsmpb.Command{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: level}}})
 }
 
 // change makes n changes, each by another author.
@@ -182,7 +177,7 @@ func TestRevertStartsANewEpoch(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRevertible(t, fsm.LevelTime)
+			r := newRevertible(t)
 			r.disconnect()
 			r.change(c.unacknowledged)
 			old := r.copyDisks()
@@ -209,7 +204,7 @@ func TestRevertStartsANewEpoch(t *testing.T) {
 
 func TestRevertTwiceToTheSameCopy(t *testing.T) {
 	t.Parallel()
-	r := newRevertible(t, fsm.LevelTime)
+	r := newRevertible(t)
 	old := r.copyDisks()
 	for range 3 {
 		r.change(10)
@@ -223,7 +218,7 @@ func TestRevertTwiceToTheSameCopy(t *testing.T) {
 // The copy has acknowledged events that the database lost, and whose numbers it has reused since.
 func TestRevertToACopyWhoseEventsWereReplaced(t *testing.T) {
 	t.Parallel()
-	r := newRevertible(t, fsm.LevelTime)
+	r := newRevertible(t)
 	first := r.copyDisks()
 	r.change(5)
 	r.archive()
@@ -242,7 +237,7 @@ func TestRevertToACopyWhoseEventsWereReplaced(t *testing.T) {
 // While the clock is behind the log, a lost change and a new one can have the same index and time.
 func TestRevertWhileTheLogTimeStandsStill(t *testing.T) {
 	t.Parallel()
-	r := newRevertible(t, fsm.LevelTime)
+	r := newRevertible(t)
 	old := r.copyDisks()
 	for _, request := range []string{"lost", "new"} {
 		r.revert(old)
@@ -280,7 +275,7 @@ func TestRevertOfEventsWithoutARequest(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRevertible(t, fsm.LevelTime)
+			r := newRevertible(t)
 			old := r.copyDisks()
 			for _, command := range []*fsmpb.Command{c.lost, c.kept} {
 				r.revert(old)
@@ -310,7 +305,7 @@ func clean(text string) string { return strings.ReplaceAll(text, "\x00", "\uFFFD
 // The lost events were never stored, but the cursor has moved past them.
 func TestRevertOfAGap(t *testing.T) {
 	t.Parallel()
-	r := newRevertible(t, fsm.LevelTime)
+	r := newRevertible(t)
 	old := r.copyDisks()
 	tiny := with(func(c *archive.Config) { c.Overflow, c.MaxOutboxBytes = fsmpb.ArchiveSettings_GAP, 1 })
 	r.archive(tiny)
@@ -327,7 +322,7 @@ func TestRevertOfAGap(t *testing.T) {
 // Each leader finds events in the database that the cluster has not acknowledged.
 func TestFailoverKeepsTheEpoch(t *testing.T) {
 	t.Parallel()
-	r := newRevertible(t, fsm.LevelTime)
+	r := newRevertible(t)
 	r.disconnect()
 	r.changeIn("an ID that Postgres cannot store: \x00")
 	for range 3 {
@@ -346,7 +341,7 @@ func TestFailoverKeepsTheEpoch(t *testing.T) {
 // after a revert.
 func TestDeposedLeaderKeepsTheEpoch(t *testing.T) {
 	t.Parallel()
-	r := newRevertible(t, fsm.LevelTime)
+	r := newRevertible(t)
 	stale := r.copyDisks()
 	r.change(5)
 	r.archive()
@@ -384,52 +379,6 @@ func seeing(st *fsm.State) option {
 	return func(_ *archive.Config, d *archive.Deps, _ *archive.Archive) { d.Cluster = frozen{d.Cluster, st} }
 }
 
-// Below the feature level, events wait in the outbox until the operator has run a command.
-func TestRevertBelowTheFeatureLevel(t *testing.T) {
-	t.Parallel()
-	for name, remedy := range map[string]func(*revertible){
-		"finalize": func(r *revertible) { r.raise(fsm.LevelTime) },
-		"restore":  (*revertible).restoreInPlace,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			r := newRevertible(t, fsm.LevelTime-1)
-			old := r.copyDisks()
-			r.change(30)
-			r.archive()
-			r.revert(old)
-			r.change(50)
-			r.elect()
-			testkit.Until(t, "the archive is down", func() bool { return r.writer.Status().State == wire.ArchiveDown })
-			status := r.writer.Status()
-			explained := strings.Contains(status.Reason, "reverted") && strings.Contains(status.Reason, "`ecpctl cluster finalize`")
-			if !explained || status.ArchivedSeq != old.log.State().Seq() {
-				t.Fatalf("status %+v", status)
-			}
-			r.wantHistory()
-
-			remedy(r)
-			r.log.drained()
-			r.wantArchived()
-			r.wantEpochs(2)
-		})
-	}
-}
-
-// restoreInPlace takes a backup and restores it.
-func (r *revertible) restoreInPlace() {
-	l := r.log
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	backup := l.st
-	restore := &fsmpb.Command{Op: &fsmpb.Command_RestoreState{RestoreState: &fsmpb.RestoreState{
-		Sha256: bytes.Repeat([]byte{1}, 32), Epoch: "restored",
-	}}}
-	l.stamp = l.stamp.Add(time.Millisecond)
-	entry := &fsmpb.Entry{Stamp: l.stamp.UnixNano(), Commands: []*fsmpb.Command{restore}}
-	l.st, _, _ = l.st.ApplyWith(l.st.Index()+1, entry, func([]byte) *fsm.State { return backup })
-}
-
 // TestRandomReverts mixes changes, failovers and outages with reverts to any earlier copy, including
 // copies that an earlier revert has abandoned.
 func TestRandomReverts(t *testing.T) {
@@ -438,7 +387,7 @@ func TestRandomReverts(t *testing.T) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			random := rand.New(rand.NewPCG(seed, 0))
-			r := newRevertible(t, fsm.LevelTime)
+			r := newRevertible(t)
 			copies := []disks{r.copyDisks()}
 			reverted := false
 			for range 16 {
@@ -473,7 +422,7 @@ func TestRandomReverts(t *testing.T) {
 // After a revert, a revocation can have a lower number than the backup that precedes it.
 func TestRevocationAfterARevertReachesANewCluster(t *testing.T) {
 	t.Parallel()
-	r := newRevertible(t, fsm.SupportedLevel)
+	r := newRevertible(t)
 	token := &fsmpb.PutToken{Name: "leaked", Hash: []byte("x"), Grant: &fsmpb.Grant{Role: fsmpb.Grant_ADMIN}}
 	r.log.do(&fsmpb.Command{Op: &fsmpb.Command_PutToken{PutToken: token}})
 	r.archive()

@@ -148,8 +148,6 @@ func (p *accessPlan) putBinding(put *fsmpb.PutBinding, authoritative bool, log *
 		reason = "it may have been made on a clone, or on another branch of the history"
 	case p.lacksEvents():
 		reason = "events since the restore were lost, so a user may have deleted it"
-	case fsm.RequiredLevel(&fsmpb.Command{Op: &fsmpb.Command_PutBinding{PutBinding: put}}) > p.st.FeatureLevel():
-		reason = "it needs a higher feature level, so finalize the upgrade first"
 	case put.Grant.Tenant != "" && !isTenantFromBackup:
 		reason = "its tenant does not exist, or was created after the restore"
 	default:

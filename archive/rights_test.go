@@ -62,33 +62,38 @@ func TestRevokedStaysRevokedInANewCluster(t *testing.T) {
 	}
 }
 
-// A binding that was given to an email address after the backup leaves its previous holder, even
-// if the backup's feature level cannot store the address.
+// A binding that was given to an email address after the backup is replayed, even if the backup's
+// feature level cannot store the address. The replay waits until the cluster has reached the floor.
 func TestEmailBindingInANewCluster(t *testing.T) {
 	t.Parallel()
-	for level, want := range map[uint32]string{fsm.LevelOperations - 1: "", fsm.LevelOperations: "kim@example.com"} {
-		dsn, l := local.TestDatabase(t), newLog(t, "c", "e")
-		raise := func(level uint32) {
-			l.do(&fsmpb.Command{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: level}}})
-		}
-		bind := func(subject, email string) {
-			l.do(&fsmpb.Command{Op: &fsmpb.Command_PutBinding{PutBinding: &fsmpb.PutBinding{
-				Name: "lead", Subject: subject, Email: email, Grant: &fsmpb.Grant{Role: fsmpb.Grant_ADMIN},
-			}}})
-		}
-		raise(level)
-		bind("eve", "")
-		l.start(dsn, 1)
-		l.drained()
-		child := l.branch(&fsmpb.Identity{ClusterId: "c2", Epoch: "e2", ParentClusterId: "c", ParentEpoch: "e", ParentSeq: l.State().Seq()})
-		raise(fsm.SupportedLevel)
-		bind("", "kim@example.com")
-		l.drained()
-
-		child.start(dsn, 1)
-		testkit.Until(t, "the previous holder has lost the role", func() bool {
-			b, _ := child.State().Access().Binding("lead")
-			return b.GetSubject() == "" && b.GetEmail() == want
-		})
+	raise := func(level uint32) *fsmpb.Command {
+		return &fsmpb.Command{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: level}}}
 	}
+	dsn, l := local.TestDatabase(t), newLog(t, "c", "e")
+	bind := func(subject, email string) {
+		l.do(&fsmpb.Command{Op: &fsmpb.Command_PutBinding{PutBinding: &fsmpb.PutBinding{
+			Name: "lead", Subject: subject, Email: email, Grant: &fsmpb.Grant{Role: fsmpb.Grant_ADMIN},
+		}}})
+	}
+	l.do(raise(fsm.LevelOperations - 1))
+	bind("eve", "")
+	l.start(dsn, 1)
+	l.drained()
+	child := l.branch(&fsmpb.Identity{ClusterId: "c2", Epoch: "e2", ParentClusterId: "c", ParentEpoch: "e", ParentSeq: l.State().Seq()})
+	l.do(raise(fsm.SupportedLevel))
+	bind("", "kim@example.com")
+	l.drained()
+
+	// The level rises while the first proposal waits, after the replay was planned.
+	child.start(dsn, 1, beforeProposals(func(*fsmpb.Command) error {
+		if child.State().FeatureLevel() >= fsm.FloorLevel {
+			return nil
+		}
+		_, err := child.Propose(t.Context(), raise(fsm.FloorLevel))
+		return err
+	}))
+	testkit.Until(t, "the address has the role instead of the previous holder", func() bool {
+		b, _ := child.State().Access().Binding("lead")
+		return b.GetSubject() == "" && b.GetEmail() == "kim@example.com"
+	})
 }

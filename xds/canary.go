@@ -3,7 +3,6 @@ package xds
 import (
 	"time"
 
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/xds/session"
 )
@@ -59,17 +58,14 @@ func (r *reporter) reportStableStart(st *stream) {
 	if !st.fresh || st.justStarted.Load() || r.proxyRow(st.id.Tenant, st.id.Proxy) == nil {
 		return
 	}
-	if r.state.Load().FeatureLevel() >= fsm.LevelCanaries {
-		r.enqueue(restartOf(st))
-	}
+	r.enqueue(restartOf(st))
 }
 
 // reportUnfinishedStart reports the start of a proxy whose stream has ended before it accepted the
 // baseline. The baseline need not be stable, so it may have crashed the proxy. This must precede the
 // report of the stream's end, which replaces the revision that the previous process had.
 func (r *reporter) reportUnfinishedStart(st *stream) {
-	state := r.state.Load()
-	if st.justStarted.Load() && state != nil && state.FeatureLevel() >= fsm.LevelExperiments {
+	if st.justStarted.Load() {
 		r.restarted(st)
 	}
 }

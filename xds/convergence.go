@@ -218,7 +218,7 @@ func (cs *convergences) suspect(through uint64) {
 // the second view is visible, so that no ACK comes first; h.mu is held.
 func (h *hub) followRevisions(f *fleet, old *content.View, r *fsm.Revision, now time.Time) {
 	streams := len(f.members.streams)
-	if streams == 0 || h.state.FeatureLevel() < fsm.LevelConvergence || !h.state.Archive().GetEnabled() {
+	if streams == 0 || !h.state.Archive().GetEnabled() {
 		return
 	}
 	first := r.Info.GetRevision()

@@ -323,7 +323,7 @@ func checkProbeCauses(t *testing.T, bin string, sotw bool) {
 	text, err := bootstrap.Envoy(bootstrap.Options{Proxy: "p1", Fleet: "web", XDS: []string{f.address, second}, SotW: sotw})
 	check(t, err)
 	process, err := launch.StartEnvoy(t.Context(), launch.EnvoyOptions{
-		Bin: bin, Bootstrap: text, Dir: t.TempDir(), Concurrency: 2, //nolint:staticcheck // each worker has its own log stream
+		Bin: bin, Bootstrap: text, Dir: t.TempDir(), Concurrency: 2, // each worker has its own log stream
 	})
 	check(t, err)
 	t.Cleanup(func() {

@@ -97,22 +97,8 @@ func (j *job) succeed(ctx context.Context) error {
 	if j.issued == nil {
 		return j.record(ctx, j.inputs, &fsmpb.RecordCertificate{Progress: p})
 	}
-	st := j.Cluster.State()
-	if st.FeatureLevel() >= fsm.LevelPreconditions {
-		p.Version = fsm.Version(st.Index(), j.issued.Hash) // only the hash is compared
-		return j.record(ctx, j.inputs, &fsmpb.RecordCertificate{Progress: p, Secret: j.issued, SecretVersion: j.replaces})
-	}
-	// Apply cannot check this yet, so a write that is being committed right now may be overwritten.
-	if !j.isCurrent(st) || j.secret().GetVersion() != j.replaces {
-		return errStale
-	}
-	j.issued.Fleets = st.CertificateFleets(j.of.Tenant, j.of.Name)
-	put := &fsmpb.Command{By: fsm.ByCertificates, Op: &fsmpb.Command_PutSecret{PutSecret: j.issued}}
-	if _, err := j.propose(ctx, put); err != nil {
-		return err
-	}
-	p.Version = j.secret().GetVersion()
-	return j.record(ctx, j.inputs, &fsmpb.RecordCertificate{Progress: p})
+	p.Version = fsm.Version(j.Cluster.State().Index(), j.issued.Hash) // only the hash is compared
+	return j.record(ctx, j.inputs, &fsmpb.RecordCertificate{Progress: p, Secret: j.issued, SecretVersion: j.replaces})
 }
 
 // secret returns the certificate's secret as it is now, or nil.

@@ -112,12 +112,6 @@ func parse(chain []byte) (*x509.Certificate, error) {
 // start returns a leader with an issuer that writes its proofs into the DNS, and a certificate that it wants.
 func start(t *testing.T, authority *local.Pebble, proof *fsmpb.DNSProof, spec *fsmpb.CertificateSpec) (*Renewer, *lone) {
 	t.Helper()
-	return startAt(t, fsm.SupportedLevel, authority, proof, spec)
-}
-
-// startAt is like start, at a feature level.
-func startAt(t *testing.T, level uint32, authority *local.Pebble, proof *fsmpb.DNSProof, spec *fsmpb.CertificateSpec) (*Renewer, *lone) {
-	t.Helper()
 	l := &lone{t: t, state: fsm.New()}
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -134,7 +128,7 @@ func startAt(t *testing.T, level uint32, authority *local.Pebble, proof *fsmpb.D
 	account, key := l.Seal("default", fsm.SealedAccount, plain)
 	spec.Issuer = "test"
 	for _, c := range []*fsmpb.Command{
-		{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: level}}},
+		{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: fsm.SupportedLevel}}},
 		{Op: &fsmpb.Command_PutAccount{PutAccount: &fsmpb.PutAccount{Tenant: "default", Thumbprint: "t", Sealed: account, KeyId: key}}},
 		{Op: &fsmpb.Command_PutIssuer{PutIssuer: &fsmpb.PutIssuer{Tenant: "default", Name: "test", Spec: &fsmpb.IssuerSpec{
 			Directory: authority.Directory, Ca: string(ca), Dns: proof,

@@ -102,27 +102,25 @@ func TestDecisionsDuringAnOrder(t *testing.T) {
 	own.Fleets = []string{"a"}
 	putOwn := &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: own}}
 	remove := &fsmpb.Command{Op: &fsmpb.Command_DeleteCertificate{DeleteCertificate: &fsmpb.DeleteCertificate{Tenant: "default", Name: "shop"}}}
-	for _, level := range []uint32{fsm.LevelPreconditions - 1, fsm.LevelPreconditions} {
-		for _, decisions := range [][]*fsmpb.Command{{remove, putOwn}, {putOwn}} {
-			r, l := startAt(t, level, authority, w.proof(), specOf("example.com"))
-			w.presented = func() {
-				for _, c := range decisions {
-					l.do(c)
-				}
+	for _, decisions := range [][]*fsmpb.Command{{remove, putOwn}, {putOwn}} {
+		r, l := start(t, authority, w.proof(), specOf("example.com"))
+		w.presented = func() {
+			for _, c := range decisions {
+				l.do(c)
 			}
-			look(t.Context(), r)
-			w.presented = func() {}
-			look(t.Context(), r)
-			if now, _ := l.State().Secret("default", "shop"); !bytes.Equal(now.GetHash(), own.Hash) || len(w.records) > 0 {
-				t.Errorf("level %d, %d decisions: the secret was replaced, or records are left: %v", level, len(decisions), w.records)
-			}
-			if len(decisions) > 1 {
-				continue
-			}
-			l.lookWhenDue(r)
-			if now, _ := l.State().Secret("default", "shop"); bytes.Equal(now.GetHash(), own.Hash) || !slices.Equal(now.GetFleets(), own.Fleets) {
-				t.Errorf("level %d: after the renewal, the secret is for %v: %v", level, now.GetFleets(), l.progress())
-			}
+		}
+		look(t.Context(), r)
+		w.presented = func() {}
+		look(t.Context(), r)
+		if now, _ := l.State().Secret("default", "shop"); !bytes.Equal(now.GetHash(), own.Hash) || len(w.records) > 0 {
+			t.Errorf("%d decisions: the secret was replaced, or records are left: %v", len(decisions), w.records)
+		}
+		if len(decisions) > 1 {
+			continue
+		}
+		l.lookWhenDue(r)
+		if now, _ := l.State().Secret("default", "shop"); bytes.Equal(now.GetHash(), own.Hash) || !slices.Equal(now.GetFleets(), own.Fleets) {
+			t.Errorf("after the renewal, the secret is for %v: %v", now.GetFleets(), l.progress())
 		}
 	}
 }

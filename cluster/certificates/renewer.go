@@ -338,7 +338,10 @@ func (r *Renewer) record(ctx context.Context, in inputs, c *fsmpb.RecordCertific
 	}
 	c = proto.CloneOf(c)
 	c.Tenant, c.Name, c.Index, c.IssuerIndex = in.of.Tenant, in.of.Name, in.of.Index, in.issuer.GetIndex()
-	done, err := r.propose(ctx, &fsmpb.Command{By: fsm.ByCertificates, Op: &fsmpb.Command_RecordCertificate{RecordCertificate: c}})
+	done, err := r.Cluster.Propose(ctx, &fsmpb.Command{By: fsm.ByCertificates, Op: &fsmpb.Command_RecordCertificate{RecordCertificate: c}})
+	if err == nil {
+		err = fsm.ResultError(done)
+	}
 	if err != nil && ctx.Err() == nil {
 		r.Log.Warn("cannot record the status of a certificate", "tenant", c.Tenant, "certificate", c.Name, "error", err)
 	}
@@ -346,13 +349,4 @@ func (r *Renewer) record(ctx context.Context, in inputs, c *fsmpb.RecordCertific
 		return errStale
 	}
 	return err
-}
-
-// propose is like Cluster.Propose, but also returns an error if the command was rejected.
-func (r *Renewer) propose(ctx context.Context, c *fsmpb.Command) (*fsmpb.Result, error) {
-	result, err := r.Cluster.Propose(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	return result, fsm.ResultError(result)
 }

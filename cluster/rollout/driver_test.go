@@ -132,9 +132,7 @@ func (f *fake) rollout() *fsmpb.Rollout {
 func driven(t *testing.T, test func(t *testing.T, f *fake)) {
 	t.Helper()
 	t.Parallel()
-	for _, level := range []uint32{fsm.LevelCanaries - 1, fsm.SupportedLevel} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) { drivenAt(t, level, test) })
-	}
+	drivenAt(t, fsm.SupportedLevel, test)
 }
 
 func drivenAt(t *testing.T, level uint32, test func(t *testing.T, f *fake)) {
@@ -453,12 +451,35 @@ func (f *fake) leave(batch uint64, why *fsmpb.ProxyReport_Disconnected) (id stri
 	return id
 }
 
-// Others take the place of proxies whose certificate has expired, or whose node has stopped.
-func TestDismissedProxyIsReplacedWithoutTrial(t *testing.T) {
+// drivenWithoutTrial is like driven, with a rollout of revision 2 that began before the cluster was
+// upgraded to a level with trials. No proxy has responded to it yet.
+func drivenWithoutTrial(t *testing.T, test func(t *testing.T, f *fake)) {
+	t.Helper()
 	t.Parallel()
 	drivenAt(t, fsm.LevelCanaries-1, func(t *testing.T, f *fake) {
 		f.all(&fsmpb.ProxySync{State: fsmpb.ProxySync_PENDING})
 		f.change("2")
+		f.do(&fsmpb.Command{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: fsm.FloorLevel}}})
+		if r := f.rollout(); r.Trial != nil {
+			t.Fatalf("the rollout has a trial: %v", r)
+		}
+		test(t, f)
+	})
+}
+
+func TestRolloutWithoutTrialCompletes(t *testing.T) {
+	drivenWithoutTrial(t, func(t *testing.T, f *fake) {
+		f.all(&fsmpb.ProxySync{State: fsmpb.ProxySync_SYNCED})
+		time.Sleep(5 * time.Minute)
+		if r := f.rollout(); r.To != 2 || r.State != fsmpb.Rollout_HEALTHY {
+			t.Errorf("%v", r)
+		}
+	})
+}
+
+// Others take the place of proxies whose certificate has expired, or whose node has stopped.
+func TestDismissedProxyIsReplacedWithoutTrial(t *testing.T) {
+	drivenWithoutTrial(t, func(t *testing.T, f *fake) {
 		first := f.leave(10, &fsmpb.ProxyReport_Disconnected{Dismissed: true})
 		time.Sleep(31 * time.Second)
 		step := f.rollout().Steps[0]
@@ -478,10 +499,7 @@ func TestDismissedProxyIsReplacedWithoutTrial(t *testing.T) {
 }
 
 func TestProxyThatGoesAwayIsNotReplacedWithoutTrial(t *testing.T) {
-	t.Parallel()
-	drivenAt(t, fsm.LevelCanaries-1, func(t *testing.T, f *fake) {
-		f.all(&fsmpb.ProxySync{State: fsmpb.ProxySync_PENDING})
-		f.change("2")
+	drivenWithoutTrial(t, func(t *testing.T, f *fake) {
 		f.leave(10, &fsmpb.ProxyReport_Disconnected{})
 		time.Sleep(31 * time.Second)
 		if r := f.rollout(); r.State != fsmpb.Rollout_PAUSED || len(r.Steps[0].Reach.Proxies) != 1 {

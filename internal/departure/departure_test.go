@@ -23,11 +23,11 @@ type cluster struct {
 	answers []*fsmpb.Answer
 }
 
-func newCluster(t *testing.T, level uint32) *cluster {
+func newCluster(t *testing.T) *cluster {
 	t.Helper()
 	c := &cluster{t: t, state: fsm.New(), now: time.Unix(1_700_000_000, 0)}
 	c.do(&fsmpb.Command{Op: &fsmpb.Command_InitCluster{InitCluster: &fsmpb.InitCluster{
-		Identity: &fsmpb.Identity{ClusterId: "c", Epoch: "e"}, FeatureLevel: level,
+		Identity: &fsmpb.Identity{ClusterId: "c", Epoch: "e"}, FeatureLevel: fsm.SupportedLevel,
 	}}})
 	return c
 }
@@ -119,7 +119,7 @@ func pods(prefix string, n int) []string {
 
 func TestEachArrivalReplacesOneProxy(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, fsm.SupportedLevel)
+	c := newCluster(t)
 	c.connect("a", "old", "crashes")
 	c.wantAfter(time.Hour)
 	c.connect("a", "new")
@@ -139,7 +139,7 @@ func TestEachArrivalReplacesOneProxy(t *testing.T) {
 
 func TestProxiesThatStartTogetherDoNotReplaceEachOther(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, fsm.SupportedLevel)
+	c := newCluster(t)
 	c.connect("a", "first")
 	c.wantAfter(10 * time.Second)
 	c.connect("a", "second")
@@ -149,7 +149,7 @@ func TestProxiesThatStartTogetherDoNotReplaceEachOther(t *testing.T) {
 
 func TestEmptyFleetIsAnOutage(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, fsm.SupportedLevel)
+	c := newCluster(t)
 	c.connect("a", "old")
 	c.wantAfter(time.Hour)
 	c.connect("a", "new")
@@ -161,7 +161,7 @@ func TestEmptyFleetIsAnOutage(t *testing.T) {
 
 func TestDismissedProxyIsExpectedUntilReplaced(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, fsm.SupportedLevel)
+	c := newCluster(t)
 	c.connect("a", "stays", "revoked")
 	c.end(&fsmpb.ProxyReport_Disconnected{Dismissed: true}, "revoked")
 	c.wantAfter(24 * time.Hour)
@@ -182,7 +182,7 @@ func TestEmptyZone(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t, fsm.SupportedLevel)
+			c := newCluster(t)
 			c.connect("a", "stays")
 			old := pods("old", zone.size)
 			current := pods("pod", zone.size)
@@ -213,7 +213,7 @@ func TestEmptyZone(t *testing.T) {
 
 func TestRetirementsComeInBatches(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, fsm.SupportedLevel)
+	c := newCluster(t)
 	ids := pods("pod", 1201)
 	c.connect("a", ids...)
 	c.disconnect(ids[1:]...)
@@ -221,14 +221,6 @@ func TestRetirementsComeInBatches(t *testing.T) {
 	if len(c.events) != 3 {
 		t.Errorf("got %d events, want 3", len(c.events))
 	}
-}
-
-func TestNothingIsProposedBelowTheLevel(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, fsm.LevelAvailability-1)
-	c.connect("a", "stays", "leaves")
-	c.disconnect("leaves")
-	c.wantAfter(time.Hour)
 }
 
 // enrol connects a proxy that an agent runs. The proxy's ID is also its enrolment.
@@ -247,7 +239,7 @@ func (c *cluster) enrol(id string, ephemeral bool) {
 
 func TestProxiesOfAgents(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, fsm.SupportedLevel)
+	c := newCluster(t)
 	c.connect("a", "stays")
 	for _, id := range []string{"crashed", "drained", "removed"} {
 		c.enrol(id, false)
@@ -270,7 +262,7 @@ func TestProxiesOfAgents(t *testing.T) {
 
 func TestRedeploymentElsewhereLeavesZoneLost(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, fsm.SupportedLevel)
+	c := newCluster(t)
 	c.connect("a", pods("old", 10)...)
 	c.connect("b", pods("lost", 10)...)
 	c.wantAfter(time.Hour)
@@ -285,7 +277,7 @@ func TestRedeploymentElsewhereLeavesZoneLost(t *testing.T) {
 
 func TestArrivalUnderWrongClockReplacesNoLaterProxy(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, fsm.SupportedLevel)
+	c := newCluster(t)
 	c.connect("a", "crashes")
 	right := c.now.Add(time.Hour)
 	c.now = c.now.AddDate(1, 0, 0)
@@ -299,7 +291,7 @@ func TestArrivalUnderWrongClockReplacesNoLaterProxy(t *testing.T) {
 
 func TestVerdictsOutlastRetirement(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, fsm.SupportedLevel)
+	c := newCluster(t)
 	want := func(verdicts ...departure.Verdict) {
 		t.Helper()
 		fleet := departure.Fleet{State: c.state, Tenant: "default", Name: "edge", Now: c.now}

@@ -55,9 +55,6 @@ func (r *Retirer) Run(ctx context.Context) error {
 // Check retires the proxies that are not expected to return at the given time.
 func (r *Retirer) Check(ctx context.Context, now time.Time) error {
 	st := r.Cluster.State()
-	if st.FeatureLevel() < fsm.LevelAvailability {
-		return nil
-	}
 	agents := sync.OnceValue(func() agentstatus.Reports { return r.agentReports(ctx) })
 	envoyDown := func(agent *fsmpb.Agent) bool { return agents().State(st, agent, now) == wire.AgentEnvoyDown }
 	for _, key := range fleetsWithDepartures(st) {

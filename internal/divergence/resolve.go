@@ -46,8 +46,6 @@ var ErrUnconfirmed = errors.New("the archive is ahead of this node, which may no
 
 // Resolve starts a new epoch if the archive is ahead of the whole cluster, and returns the command
 // that did so. The cursor must have been read before the call.
-//
-// Below fsm.LevelTime, it returns an error that tells the operator what to do.
 func (w Writer) Resolve(ctx context.Context, cluster Cluster, c Cursor) (*fsmpb.RecordRevert, error) {
 	st, err := w.confirm(ctx, cluster)
 	if err != nil {
@@ -64,11 +62,6 @@ func (w Writer) Resolve(ctx context.Context, cluster Cluster, c Cursor) (*fsmpb.
 	revert := &fsmpb.RecordRevert{
 		Epoch: w.Epoch, NewEpoch: newEpoch(), SharedSeq: found.Shared, LostEvents: c.Seq - found.Shared,
 	}
-	if st.FeatureLevel() < fsm.LevelTime {
-		return nil, fmt.Errorf("the nodes' data was reverted to an earlier copy after event %d (lost events: %d), "+
-			"or a clone uses this database; new events wait in the outbox, and archiving them needs feature level %d: "+
-			"upgrade all nodes and run `ecpctl cluster finalize`", revert.SharedSeq, revert.LostEvents, fsm.LevelTime)
-	}
 	if err := propose(ctx, cluster, &fsmpb.Command{Op: &fsmpb.Command_RecordRevert{RecordRevert: revert}}); err != nil {
 		return nil, fmt.Errorf("the nodes' data was reverted to an earlier copy, or a clone uses this database, "+
 			"but a new epoch could not be started: %w", err)
@@ -78,7 +71,7 @@ func (w Writer) Resolve(ctx context.Context, cluster Cluster, c Cursor) (*fsmpb.
 
 // confirm returns a state that has every event committed before the call. If a command commits and
 // the node still leads in the writer's term, then no later term had a leader when the call began.
-// The command acknowledges no event, so it changes nothing and works at every feature level.
+// The command acknowledges no event, so it changes nothing.
 func (w Writer) confirm(ctx context.Context, cluster Cluster) (*fsm.State, error) {
 	nothing := &fsmpb.AckArchived{Epoch: w.Epoch}
 	if err := propose(ctx, cluster, &fsmpb.Command{Op: &fsmpb.Command_AckArchived{AckArchived: nothing}}); err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/org/envoy-control-plane/internal/revision"
 )
 
-// PausedFleets lists the fleets of a backup whose rollout a restore pauses, in a cluster at a feature level.
-func PausedFleets(backup *fsm.State, level uint32) (out []wire.PausedFleet) {
+// PausedFleets lists the fleets of a backup whose rollout a restore pauses.
+func PausedFleets(backup *fsm.State) (out []wire.PausedFleet) {
 	for t := range backup.Tenants("") {
 		for f := range backup.Fleets(t.GetName(), "") {
 			stable := f.GetProof().GetStable()
@@ -16,12 +16,8 @@ func PausedFleets(backup *fsm.State, level uint32) (out []wire.PausedFleet) {
 				continue
 			}
 			paused := wire.PausedFleet{Tenant: f.Tenant, Fleet: f.Name, Revision: f.Revision, Stable: stable}
-			switch {
-			case !revision.IsBakingAccessRules(backup, f):
-			case level >= fsm.LevelRestores:
+			if revision.IsBakingAccessRules(backup, f) {
 				paused.Served = f.GetProof().GetSpread()
-			default:
-				paused.LosesAccessRules = true
 			}
 			out = append(out, paused)
 		}

@@ -22,8 +22,6 @@ const (
 	// CodeNotEnrolled means that the agent was removed or replaced. Only a node that has confirmed
 	// its state with a quorum returns it.
 	CodeNotEnrolled Code = "not_enrolled"
-	// CodeNotFinalized means that the cluster's feature level does not support agents yet.
-	CodeNotFinalized Code = "not_finalized"
 	// CodeRefused covers other rejected writes, such as an exceeded quota or a read-only cluster.
 	CodeRefused Code = "refused"
 	// CodeNoSnapshot means that the fleet has no stable revision.

@@ -107,7 +107,7 @@ func (n *node) connections() int {
 func simulate(t *testing.T, test func(t *testing.T, n *node, dial func() net.Conn)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n, network := newNode(t, fsm.LevelAgents), &testkit.Network{}
+		n, network := newNode(t), &testkit.Network{}
 		ln := must(network.Listen(t.Context(), "tcp", "127.0.0.1:0"))
 		defer ln.Close()
 		test(t, n, func() net.Conn {

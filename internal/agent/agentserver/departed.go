@@ -19,7 +19,7 @@ const reportsTimeout = 2 * time.Second
 // ephemeralHolder returns the agent that caused a join's rejection, if the join may replace that agent
 // once it has departed. Otherwise it returns nil.
 func ephemeralHolder(st *fsm.State, c *fsmpb.JoinAgent, rejection error) *fsmpb.Agent {
-	if fsm.CodeOf(rejection) != fsm.CodeIDTaken || st.FeatureLevel() < fsm.LevelCanaries {
+	if fsm.CodeOf(rejection) != fsm.CodeIDTaken {
 		return nil
 	}
 	token, _ := st.Access().JoinTokenByHash(c.TokenHash)

@@ -12,7 +12,7 @@ import (
 )
 
 func TestDepartedMachineIsReplaced(t *testing.T) {
-	n := startNodeAt(t, fsm.LevelCanaries)
+	n := startNode(t)
 	ephemeral := func(k *fsmpb.PutJoinToken) { k.Ephemeral = true }
 	n.locked(func() { n.behind = 10 * time.Minute })
 	request := agentapi.JoinRequest{Secret: n.token("edge", 9, ephemeral), DefaultID: "edge-1"}

@@ -64,7 +64,7 @@ type node struct {
 }
 
 // newNode returns a node without a port.
-func newNode(t *testing.T, level uint32) *node {
+func newNode(t *testing.T) *node {
 	dir := t.TempDir()
 	if err := pki.Init(dir, "here"); err != nil {
 		t.Fatal(err)
@@ -83,7 +83,7 @@ func newNode(t *testing.T, level uint32) *node {
 	n.xds = xds.New(xds.Config{TLS: &xds.TLS{Server: n.files.Server(), TrustDomain: "here", Only: true}},
 		xds.Deps{Secrets: n, Agents: n.server.Accept})
 	n.do(&fsmpb.Command{Op: &fsmpb.Command_InitCluster{InitCluster: &fsmpb.InitCluster{
-		Identity: &fsmpb.Identity{ClusterId: "c", Epoch: "e"}, FeatureLevel: level,
+		Identity: &fsmpb.Identity{ClusterId: "c", Epoch: "e"}, FeatureLevel: fsm.SupportedLevel,
 	}}})
 	n.behind = 0
 	n.background(n.server.Run)
@@ -107,11 +107,9 @@ func (n *node) background(run func(context.Context) error) {
 	n.t.Cleanup(running.Wait)
 }
 
-func startNode(t *testing.T) *node { return startNodeAt(t, fsm.LevelAgents) }
-
-func startNodeAt(t *testing.T, level uint32) *node {
+func startNode(t *testing.T) *node {
 	t.Parallel()
-	n, ln := newNode(t, level), must(net.Listen("tcp", "127.0.0.1:0"))
+	n, ln := newNode(t), must(net.Listen("tcp", "127.0.0.1:0"))
 	n.address = ln.Addr().String()
 	g := grpc.NewServer(append(n.xds.ServerOptions(), grpc.Creds(n.xds.Credentials()))...)
 	n.xds.Register(g)

@@ -27,10 +27,6 @@ func (s *Server) join(ctx context.Context, r *request) (*response, error) {
 		}
 		command = r.command()
 		command.Op = op
-		if st.FeatureLevel() < fsm.LevelAgents {
-			return nil, refusal(agentapi.CodeNotFinalized,
-				"the cluster does not support agents yet; upgrade all nodes and run `ecpctl cluster finalize`")
-		}
 		result := DryRun(st, command)
 		return result, fsm.ResultError(result)
 	}

@@ -16,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
@@ -68,11 +67,6 @@ func TestRejectedJoinsAreAuditedAndNotWritten(t *testing.T) {
 		}
 	}
 	n.wantCounts(1, 0)
-}
-
-func TestJoinBeforeFinalization(t *testing.T) {
-	n := startNodeAt(t, fsm.LevelAgents-1)
-	wantCode(t, second(n.client(newKey()).Join(t.Context(), agentapi.JoinRequest{ID: "a"})), agentapi.CodeNotFinalized)
 }
 
 func TestLaggingNodeRejectsNothing(t *testing.T) {

@@ -181,7 +181,6 @@ var codes = map[fsm.Code]agentapi.Code{
 	fsm.CodeTokenExpired:  agentapi.CodeTokenExpired,
 	fsm.CodeTokenUsed:     agentapi.CodeTokenUsed,
 	fsm.CodeIDTaken:       agentapi.CodeIDTaken,
-	fsm.CodeNotFinalized:  agentapi.CodeNotFinalized,
 	fsm.CodeNoLeader:      agentapi.CodeUnavailable,
 	fsm.CodeNotLeader:     agentapi.CodeUnavailable,
 	fsm.CodeUnavailable:   agentapi.CodeUnavailable,

@@ -91,7 +91,7 @@ func download(t *testing.T, c *agentapi.Client) (agentapi.SnapshotInfo, []agenta
 }
 
 func TestSnapshotHasTheEndpointsOfDerivedNames(t *testing.T) {
-	n := startNodeAt(t, fsm.LevelNearest)
+	n := startNode(t)
 	c := n.enrol("edge", "edge-1")
 	n.putEndpoints("web", "\x0a\x03web")
 	cluster := &clusterv3.Cluster{Name: "near", EdsClusterConfig: &clusterv3.Cluster_EdsClusterConfig{ServiceName: "web"}}
@@ -178,7 +178,7 @@ func TestSnapshotHasCredentials(t *testing.T) {
 func TestSnapshotHasTheProxysSecurityPolicies(t *testing.T) {
 	for id, want := range map[string]uint64{"SecurityPolicy/default/wiki": 2, "BackendTrafficPolicy/default/wiki": 1} {
 		t.Run(id, func(t *testing.T) {
-			n := startNodeAt(t, fsm.SupportedLevel)
+			n := startNode(t)
 			c := n.newFleet()
 			n.stabilize("edge")
 			n.do(&fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: &fsmpb.ChangeFleet{
@@ -220,26 +220,22 @@ func (n *node) compareWithXDS(t *testing.T, c *agentapi.Client) {
 }
 
 func TestSnapshotHasADeliveredProtection(t *testing.T) {
-	for level, want := range map[uint32]uint64{fsm.LevelSpans: 1, fsm.LevelExperiments: 2} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			n := startNodeAt(t, level)
-			c := n.newFleet()
-			n.stabilize("edge")
-			n.configure("edge", "protected")
-			r, _ := n.State().Rollout("default", "edge", 2)
-			for step := range r.Steps {
-				n.do(&fsmpb.Command{Op: &fsmpb.Command_StepRollouts{StepRollouts: &fsmpb.StepRollouts{Verdicts: []*fsmpb.RolloutVerdict{{
-					Tenant: "default", Fleet: "edge", To: 2, Step: uint32(step), Action: fsmpb.RolloutVerdict_ADVANCE, Protects: true,
-				}}}}})
-			}
-			n.configure("edge", "unproven")
-			info, _ := download(t, c)
-			offer := must(c.Sync(t.Context(), agentapi.SyncRequest{}))
-			if info.Revision != want || offer.Snapshot.Revision != want || offer.StableRevision != 1 {
-				t.Errorf("downloaded revision %d, offered %d, stable %d; want %d, %[4]d and 1",
-					info.Revision, offer.Snapshot.Revision, offer.StableRevision, want)
-			}
-		})
+	n := startNode(t)
+	c := n.newFleet()
+	n.stabilize("edge")
+	n.configure("edge", "protected")
+	r, _ := n.State().Rollout("default", "edge", 2)
+	for step := range r.Steps {
+		n.do(&fsmpb.Command{Op: &fsmpb.Command_StepRollouts{StepRollouts: &fsmpb.StepRollouts{Verdicts: []*fsmpb.RolloutVerdict{{
+			Tenant: "default", Fleet: "edge", To: 2, Step: uint32(step), Action: fsmpb.RolloutVerdict_ADVANCE, Protects: true,
+		}}}}})
+	}
+	n.configure("edge", "unproven")
+	info, _ := download(t, c)
+	offer := must(c.Sync(t.Context(), agentapi.SyncRequest{}))
+	if info.Revision != 2 || offer.Snapshot.Revision != 2 || offer.StableRevision != 1 {
+		t.Errorf("downloaded revision %d, offered %d, stable %d; want 2, 2 and 1",
+			info.Revision, offer.Snapshot.Revision, offer.StableRevision)
 	}
 }
 

@@ -2,11 +2,9 @@ package agentserver
 
 import (
 	"encoding/json"
-	"fmt"
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
@@ -60,32 +58,28 @@ func TestCrashLoopsAreWrittenOnce(t *testing.T) {
 }
 
 func TestStallsAreWrittenOnlyIfTheyMatter(t *testing.T) {
-	for level, writes := range map[uint32]uint64{fsm.LevelSites - 1: 0, fsm.LevelSites: 1} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			n := startNodeAt(t, level)
-			n.locked(func() { n.behind = time.Minute })
-			c := n.newFleet()
-			n.stabilize("edge")
-			n.configure("edge", "loops")
-			n.locked(func() { n.behind = 0 })
-			report := func(want uint64, stalls ...agentapi.Stall) {
-				t.Helper()
-				before := n.State().Index()
-				for _, stall := range stalls {
-					must(c.Sync(t.Context(), agentapi.SyncRequest{Facts: agentapi.Facts{Stall: &stall}}))
-				}
-				if got := n.State().Index() - before; got != want {
-					t.Errorf("%d writes for %v, want %d", got, stalls, want)
-				}
-			}
-			report(0, agentapi.Stall{}, agentapi.Stall{AgeMillis: 3_600_000, Killed: true})
-			report(writes, agentapi.Stall{AgeMillis: 20_000})
-			killed := agentapi.Stall{AgeMillis: 50_000, Killed: true}
-			report(writes, killed, killed)
-			if r, _ := n.State().Rollout("default", "edge", 0); (r.State == fsmpb.Rollout_DEGRADED) != (writes > 0) {
-				t.Errorf("got %v", r)
-			}
-		})
+	n := startNode(t)
+	n.locked(func() { n.behind = time.Minute })
+	c := n.newFleet()
+	n.stabilize("edge")
+	n.configure("edge", "loops")
+	n.locked(func() { n.behind = 0 })
+	report := func(want uint64, stalls ...agentapi.Stall) {
+		t.Helper()
+		before := n.State().Index()
+		for _, stall := range stalls {
+			must(c.Sync(t.Context(), agentapi.SyncRequest{Facts: agentapi.Facts{Stall: &stall}}))
+		}
+		if got := n.State().Index() - before; got != want {
+			t.Errorf("%d writes for %v, want %d", got, stalls, want)
+		}
+	}
+	report(0, agentapi.Stall{}, agentapi.Stall{AgeMillis: 3_600_000, Killed: true})
+	report(1, agentapi.Stall{AgeMillis: 20_000})
+	killed := agentapi.Stall{AgeMillis: 50_000, Killed: true}
+	report(1, killed, killed)
+	if r, _ := n.State().Rollout("default", "edge", 0); r.State != fsmpb.Rollout_DEGRADED {
+		t.Errorf("got %v", r)
 	}
 }
 

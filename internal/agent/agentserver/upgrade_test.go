@@ -5,13 +5,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
 )
 
 func TestOrdersGoToTheCurrentWave(t *testing.T) {
-	n := startNodeAt(t, fsm.LevelOperations)
+	n := startNode(t)
 	clients := []*agentapi.Client{n.enrol("edge", "a"), n.enrol("edge", "b"), n.enrol("edge", "c")}
 	start := &fsmpb.StartUpgrade{Tenant: "default", Fleet: "edge", Order: "o1", Version: "1.40.2", Batch: 1, BakeMs: 5000}
 	for record := range n.State().Access().AllAgents() {

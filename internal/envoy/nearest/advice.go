@@ -43,8 +43,6 @@ func (a *Advisor) WhyIneffective(cluster *fsmpb.Resource) string {
 	switch {
 	case !p.Valid():
 		return fmt.Sprintf("the field prefer in the metadata %s must be zone or region, not %.40q", Namespace, p)
-	case a.st.FeatureLevel() < fsm.LevelNearest:
-		return fmt.Sprintf("nodes ignore it below feature level %d; finalize the upgrade", fsm.LevelNearest)
 	case service == "":
 		return "the target is a list of addresses, which have no locality; use a service"
 	case isTaken:

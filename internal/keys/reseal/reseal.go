@@ -95,9 +95,6 @@ func (r *Resealer) pass(ctx context.Context) error {
 // checkReady fails unless every member encrypts with the key. A member without it could not decrypt
 // the results, and leaders with different first keys would undo each other's work.
 func (r *Resealer) checkReady(ctx context.Context, st *fsm.State, key string) error {
-	if st.FeatureLevel() < fsm.LevelOperations {
-		return fmt.Errorf("it needs feature level %d; run: ecpctl cluster finalize", fsm.LevelOperations)
-	}
 	if mode := st.ReadOnly(); mode != nil {
 		return errors.New(fsm.ReadOnlyReason(mode))
 	}

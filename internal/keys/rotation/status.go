@@ -186,9 +186,7 @@ func (s *survey) countCiphertexts(st *fsm.State) {
 		if len(key.SignsOn) == s.nodes && !beforeSign {
 			continue
 		}
-		if len(key.NeededBy) == 0 && st.FeatureLevel() < fsm.LevelOperations {
-			key.NeededBy = append(key.NeededBy, "the feature level, which is too low for re-encryption: run `ecpctl cluster finalize`")
-		} else if len(key.NeededBy) == 0 && st.ReadOnly() != nil {
+		if len(key.NeededBy) == 0 && st.ReadOnly() != nil {
 			key.NeededBy = append(key.NeededBy, "read-only mode, which prevents re-encryption: run `ecpctl cluster read-only off`")
 		}
 		// The names of ACME values begin with a control character.

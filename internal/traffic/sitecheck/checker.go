@@ -197,14 +197,11 @@ func (c *Checker) evaluateOnce(ctx context.Context, key fleetKey, w *watch, fina
 		} else {
 			v = e.verdict(ctx)
 		}
-		if v.GetRevert() != nil && !e.canRevert() {
-			v = e.proposePlainRevert(ctx, v)
-		}
 		if v == nil {
 			continue
 		}
 		v.Tenant, v.Fleet, v.To = f.Tenant, f.Name, r.To
-		v.Newest = cmp.Or(v.Newest, f.Revision)
+		v.Newest = f.Revision
 		verdicts = append(verdicts, v)
 		if r != halted && v.Sites.Result >= fsmpb.SiteCheck_SUSPECT {
 			c.log.Warn("a site has lost its successes after a change", "tenant", f.Tenant, "fleet", f.Name, "revision", r.To, "reason", v.Sites.Detail)

@@ -1,7 +1,6 @@
 package sitecheck
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,9 +12,8 @@ import (
 	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
-// Below fsm.LevelProbes, Apply ignores a verdict's revert, and would roll back instead. Until the upgrade
-// is finalized, the leader therefore proposes a plain revert: an ordinary change, as from "ecpctl revert".
-// Such a level has no field for the reverted revisions, so the change's message is their only record.
+// Below fsm.LevelProbes, a verdict could not contain a revert. A fleet's history can therefore have plain
+// reverts: ordinary changes by the leader, whose message is the only record of the reverted revisions.
 
 const (
 	// author is the subject of the checker's commands.
@@ -24,20 +22,10 @@ const (
 	revertPrefix = "revert of "
 )
 
-func revisionName(n uint64) string { return fmt.Sprint("revision ", n) }
-
-func revertMessage(faulty []uint64, reason string) string {
-	names := make([]string, len(faulty))
-	for i, n := range faulty {
-		names[i] = revisionName(n)
-	}
-	return revertPrefix + strings.Join(names, ", ") + ": " + reason
-}
-
-// revertReason returns the reason in a revertMessage, and whether the message lists a revision.
+// revertReason returns the reason in a plain revert's message, and whether the message lists a revision.
 func revertReason(message string, revision uint64) (reason string, listed bool) {
 	names, reason, _ := strings.Cut(strings.TrimPrefix(message, revertPrefix), ": ")
-	return reason, slices.Contains(strings.Split(names, ", "), revisionName(revision))
+	return reason, slices.Contains(strings.Split(names, ", "), fmt.Sprint("revision ", revision))
 }
 
 func isPlainRevert(info *fsmpb.Revision) bool {
@@ -54,7 +42,7 @@ func IsRevert(info *fsmpb.Revision) bool {
 }
 
 // WithRevert returns a rollout as failed if a plain revert has undone it, and otherwise unchanged. Clients
-// thus get the same result at every feature level. r may be nil.
+// thus get the same result as for the revert in a verdict. r may be nil.
 func WithRevert(st *fsm.State, r *fsmpb.Rollout) *fsmpb.Rollout {
 	// A rollout with PendingSince is from a later level, so a long history need not be searched.
 	if r.GetSites() == nil || rolloutstate.HasFailed(r) || r.PendingSince > 0 {
@@ -88,48 +76,4 @@ func degraded(r *fsmpb.Rollout, revert *fsmpb.Revision, reason string) *fsmpb.Ro
 		r.Sites.LastGood = r.Restored
 	}
 	return r
-}
-
-// proposePlainRevert proposes a verdict's revert. It returns the verdict that records the findings, or
-// nil if the check continues.
-func (e *evaluation) proposePlainRevert(ctx context.Context, v *fsmpb.RolloutVerdict) *fsmpb.RolloutVerdict {
-	// Apply checks only the revision, but an operator may have intervened during a probe.
-	st := e.checker.cluster.State()
-	f, _ := st.Fleet(e.fleet.Tenant, e.fleet.Name)
-	newest, _ := st.Rollout(e.fleet.Tenant, e.fleet.Name, e.fleet.Revision)
-	if isPausedCanary(newest) || f.GetSettings().GetSiteCheck() != fsmpb.SiteCheck_ROLLBACK {
-		return nil
-	}
-	change := v.Revert
-	change.Message = revertMessage(v.Faulty, v.Sites.Detail)
-	change.Force = true // the guards are for people
-	change.Strategy = e.revertStrategy(newest)
-	result, err := e.checker.cluster.Propose(ctx, &fsmpb.Command{By: author, Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}})
-	if err == nil {
-		err = fsm.ResultError(result)
-	}
-	if err != nil {
-		e.checker.log.Warn("cannot revert a change that broke a site", "tenant", f.Tenant, "fleet", f.Name, "error", err)
-		if !e.final {
-			return nil
-		}
-		v.Sites.Detail += notRolledBack + cut(err.Error())
-		return &fsmpb.RolloutVerdict{Sites: v.Sites}
-	}
-	if !slices.Contains(v.Faulty, e.rollout.To) {
-		return nil
-	}
-	return &fsmpb.RolloutVerdict{Sites: v.Sites, Newest: result.Revision}
-}
-
-// revertStrategy chooses as Apply does for a verdict's revert. newest may be nil.
-func (e *evaluation) revertStrategy(newest *fsmpb.Rollout) *fsmpb.Strategy {
-	if newest != nil && !newest.Steps[newest.Step].GetReach().GetAll() {
-		return newest.Strategy // the revert also carries changes that must not skip their steps
-	}
-	quick := fsm.Preset(fsm.DefaultStrategy)
-	if bake := e.rollout.Strategy.GetBakeMs(); bake != quick.BakeMs {
-		quick.Preset, quick.BakeMs = "", bake
-	}
-	return quick
 }

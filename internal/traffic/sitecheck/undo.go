@@ -28,7 +28,7 @@ func (e *evaluation) planUndo(ctx context.Context, v *fsmpb.RolloutVerdict) erro
 	}
 	since := e.lineage.revisionsAfter(lastGood)
 	faulty := slices.DeleteFunc(slices.Clone(since), func(n uint64) bool { return !e.isFaulty(n) })
-	if len(faulty) == len(since) || !e.canRevert() {
+	if len(faulty) == len(since) || !e.mayRevert() {
 		if err := e.checkUndone(since); err != nil {
 			return err
 		}
@@ -61,11 +61,6 @@ func (e *evaluation) planRevert(ctx context.Context, v *fsmpb.RolloutVerdict, fa
 func (e *evaluation) mayRevert() bool {
 	managed := e.fleet.Labels[kinds.LabelManagedBy] != ""
 	return e.checker.PlanRevert != nil && !managed
-}
-
-// canRevert also requires a feature level at which a verdict can contain the revert.
-func (e *evaluation) canRevert() bool {
-	return e.mayRevert() && e.state.FeatureLevel() >= fsm.LevelProbes
 }
 
 // isFaulty reports whether a revision has changed where the requests of a broken rule go.

@@ -13,7 +13,6 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/traffic/journal"
-	"github.com/org/envoy-control-plane/internal/traffic/sitecheck"
 )
 
 func blog(backend string) route { return route{"blog", "/", backend} }
@@ -28,7 +27,6 @@ func (w *world) settlesOn(routes []route, degraded ...uint64) {
 		w.t.Fatalf("the fleet has %v with %v, want %v", got, f.Proof, routes)
 	}
 	for r := range w.State().Rollouts(tenant, fleet) {
-		r = sitecheck.WithRevert(w.State(), r)
 		failed := r.State == fsmpb.Rollout_DEGRADED
 		blamed := r.GetSites().GetResult() == fsmpb.SiteCheck_BROKEN
 		if failed != slices.Contains(degraded, r.To) || blamed && !failed {

@@ -28,12 +28,6 @@ func (e *evaluation) planDocumentRevert(ctx context.Context, v *fsmpb.RolloutVer
 	if err != nil || len(faulty) == 0 {
 		return refusal // the translator itself may have broken the site
 	}
-	if len(faulty) < len(authored) && !e.canRevert() {
-		// At this level, the other revisions would also prevent a repair without the upgrade.
-		if err := e.checkHarmless(ctx, retranslated); err != nil {
-			return err
-		}
-	}
 	return e.planRevert(ctx, v, faulty)
 }
 

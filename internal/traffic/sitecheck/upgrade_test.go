@@ -2,7 +2,6 @@ package sitecheck_test
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -11,7 +10,6 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
-	"github.com/org/envoy-control-plane/internal/traffic/sitecheck"
 )
 
 const translatedName = fsm.GeneratedPrefix + "translated"
@@ -26,30 +24,27 @@ func (w *world) addTranslation(change *fsmpb.ChangeFleet) {
 		&fsmpb.Resource{TypeUrl: fsm.TypeRuntime, Name: translatedName, Body: body, Hash: fsm.ResourceHash(body, nil, 0)})
 }
 
-// afterUpgrade runs a test whose next change is the first with a new translator, both at a level whose
-// verdicts cannot revert and at the newest one.
+// afterUpgrade runs a test whose next change is the first with a new translator.
 func afterUpgrade(t *testing.T, name string, run func(w *world)) {
 	t.Helper()
-	for _, level := range []uint32{fsm.LevelProbes - 1, fsm.SupportedLevel} {
-		t.Run(fmt.Sprint(name, ", level ", level), func(t *testing.T) {
-			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
-				w := newEmptyWorld(t, 1, 5, level)
-				w.translator = "old"
-				w.apply(shop("old"), wiki("old"))
-				w.visitors = []visitors{{site: "shop", path: "/", rate: steady(5)}, {site: "wiki", path: "/", rate: steady(5)}}
-				w.run(time.Minute)
-				w.translator = "new"
-				run(w)
-				for rev := range w.State().Revisions(tenant, fleet, 0) {
-					res, _ := rev.Resource(fsm.TypeRuntime, translatedName)
-					if rev.Info.Revision > 1 && string(res.GetBody()) != w.translator {
-						t.Errorf("revision %d has restored the old translation", rev.Info.Revision)
-					}
+	t.Run(name, func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			w := newEmptyWorld(t, 1, 5, fsm.SupportedLevel)
+			w.translator = "old"
+			w.apply(shop("old"), wiki("old"))
+			w.visitors = []visitors{{site: "shop", path: "/", rate: steady(5)}, {site: "wiki", path: "/", rate: steady(5)}}
+			w.run(time.Minute)
+			w.translator = "new"
+			run(w)
+			for rev := range w.State().Revisions(tenant, fleet, 0) {
+				res, _ := rev.Resource(fsm.TypeRuntime, translatedName)
+				if rev.Info.Revision > 1 && string(res.GetBody()) != w.translator {
+					t.Errorf("revision %d has restored the old translation", rev.Info.Revision)
 				}
-			})
+			}
 		})
-	}
+	})
 }
 
 func TestFirstChangeAfterUpgrade(t *testing.T) {
@@ -60,7 +55,7 @@ func TestFirstChangeAfterUpgrade(t *testing.T) {
 			w.configure(&fsmpb.FleetSettings{Strategy: fsm.Preset(strategy)})
 			w.apply(shop("closed"), wiki("old"))
 			w.settlesOn(working, 2)
-			if r := sitecheck.WithRevert(w.State(), w.rollout(2)); r.RevertedBy != 3 || w.rollout(0).To != 3 {
+			if r := w.rollout(2); r.RevertedBy != 3 || w.rollout(0).To != 3 {
 				w.t.Errorf("revision 3 is not the only revert: %v", r)
 			}
 		})

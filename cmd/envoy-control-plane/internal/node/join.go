@@ -33,11 +33,8 @@ func (s *server) joinNode(ctx context.Context, from *fsmpb.Origin, keyHash []byt
 	if err != nil {
 		return nil, err
 	}
-	switch {
-	case v.ClusterID != st.Identity().GetClusterId():
+	if v.ClusterID != st.Identity().GetClusterId() {
 		return nil, fsm.Refusal(fsm.CodeTokenNotFound, "the invitation is for another cluster, or from before this one was restored"+advice)
-	case st.FeatureLevel() < fsm.LevelAgents:
-		return nil, fsm.Refusal(fsm.CodeNotFinalized, "the cluster does not support invitations yet; run `ecpctl cluster finalize`")
 	}
 	response, err := setup.JoinResponse(s.cfg, cas, s.cluster.JoinAddresses())
 	if err != nil {

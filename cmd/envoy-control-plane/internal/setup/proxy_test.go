@@ -153,15 +153,18 @@ func TestProxyJoinsWithATemporaryToken(t *testing.T) {
 	wantError(t, err, "the node is set up, but the proxy is not")
 	wantFleets("edge")
 
-	h.install("joined", strings.Replace(h.connectedStatus("edge"), `"connected":true`, `"connected":false`, 1))
+	token, err := agentapi.ParseJoinToken(readText(t, h.program("token")))
+	noError(t, err)
+	connected := h.connectedStatus("edge", token.Pin)
+	h.install("joined", strings.Replace(connected, `"connected":true`, `"connected":false`, 1))
 	_, err = h.initProxy()
 	wantError(t, err, "not connected")
 
-	h.install("joined", h.connectedStatus("edge"))
+	h.install("joined", connected)
 	out, err := h.initProxy()
 	noError(t, err)
 	secret := readText(t, h.program("token"))
-	token, err := agentapi.ParseJoinToken(secret)
+	token, err = agentapi.ParseJoinToken(secret)
 	noError(t, err)
 	joins := readText(t, h.program("joins"))
 	if !strings.HasPrefix(token.Addresses[0], "127.0.0.1:") || !strings.HasSuffix(joins, "join - --id here\n") ||

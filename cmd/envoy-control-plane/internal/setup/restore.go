@@ -32,7 +32,7 @@ func checkBackup(path string, c *config.Config) (*fsm.Backup, error) {
 
 // warnOfPausedFleets names the fleets whose rollout is paused in a restored cluster.
 func (m *machine) warnOfPausedFleets(b *fsm.Backup) {
-	for _, f := range restore.PausedFleets(b.State, fsm.SupportedLevel) {
+	for _, f := range restore.PausedFleets(b.State) {
 		m.sayf("Warning: %s", advice.PausedFleet(f))
 	}
 }
