@@ -3,7 +3,6 @@ package fsm
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -33,10 +32,6 @@ const (
 	// loopRestarts is the number of restarts in the span that make a crash loop. Any newer revision may be
 	// the fix, which excuses one restart more than in a quiet fleet.
 	loopRestarts = 3
-	// returnTime is how long proxies that may have crashed can delay stability by staying away.
-	returnTime = 2 * time.Minute
-	// startTime is how long a proxy that has connected may take until its restart is reported.
-	startTime = 5 * time.Second
 )
 
 // judgeLegacyRestart counts a restart against the proxy's revision, unless that revision is stable. A
@@ -237,38 +232,6 @@ func (t *transition) loopsAlone(f *fsmpb.Fleet, p *fsmpb.Proxy) bool {
 	}
 	r, _ := t.RunningRollout(f)
 	return hasWitness && looping <= rolloutstate.Tolerated(r, uint32(t.connected(f.Tenant, f.Name)))
-}
-
-// mayHaveCrashed reports whether a proxy's last departure may be due to a revision of the span.
-func mayHaveCrashed(f *fsmpb.Fleet, p *fsmpb.Proxy) bool {
-	return rolloutstate.IsInSpan(f, p.LastOffered) && !p.Dismissed && p.RetiredAt == 0
-}
-
-// AwaitedRestarts reports whether a fleet's baking revision, whose bake time has ended, must still wait for a
-// proxy that has restarted and is gone again. Otherwise it returns some connected proxies that have restarted.
-// Nodes report a departure late, so the leader asks about those.
-//
-// Nothing waits for a proxy that has left only once, because every scale-down would then delay stability.
-func (s *State) AwaitedRestarts(f *fsmpb.Fleet, bake time.Duration, now time.Time) (waits bool, restarted []string) {
-	overtime := now.Sub(time.Unix(0, f.GetProof().GetBakingSince())) - bake
-	if s.level < LevelSpans || overtime >= returnTime {
-		return false, nil
-	}
-	for p := range s.ProxiesOf(f.Tenant, f.Name) {
-		if spanRestarts(f, p) == 0 || !mayHaveCrashed(f, p) {
-			continue
-		}
-		isAway := len(p.Streams) == 0 && now.Sub(time.Unix(0, p.ChangedAt)) < returnTime
-		since := rolloutstate.ConnectedAt(p)
-		isStarting := since > p.Loop.At && now.Sub(time.Unix(0, since)) < startTime
-		if isAway || isStarting {
-			return true, nil
-		}
-		if len(p.Streams) > 0 && len(restarted) < maxAbsent {
-			restarted = append(restarted, p.Id)
-		}
-	}
-	return false, restarted
 }
 
 // redirectLoops makes the restarts with the revisions that a rollback undoes count, as a single one,

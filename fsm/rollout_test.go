@@ -144,21 +144,6 @@ func TestProveTriesAChangeWithOneProxy(t *testing.T) {
 	m.delivers(3, 3, 5)
 }
 
-// The deprecated Due must keep its signature and follow the rollout like RevisionFor.
-func TestDueIsRevisionFor(t *testing.T) {
-	t.Parallel()
-	m := newRolling(t, 5)
-	m.change("2")
-	m.delivers(2, 1, 1) // one canary has revision 2, the other proxies revision 1
-	d := m.state.Delivery("default", "edge")
-	for p := range m.state.ProxiesOf("default", "edge") {
-		place := fsm.Place(p.Tenant, p.Fleet, p.Id)
-		if got, want := d.Due(p.Id, place, p), d.RevisionFor(p.Id, place, p); got != want {
-			t.Errorf("proxy %s: Due returns %d, want %d", p.Id, got, want)
-		}
-	}
-}
-
 // A proxy that does not ask for what changes proves nothing.
 func TestTrialProxiesAskForWhatChanges(t *testing.T) {
 	t.Parallel()

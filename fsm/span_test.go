@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -93,31 +92,6 @@ func TestStabilityEndsALoop(t *testing.T) {
 	m.bake()
 	m.restartBesideWrites(2)
 	m.wantRollbackTo(0)
-}
-
-// A scale-down looks like a crash, so stability waits only for a proxy that has restarted before it left.
-func TestStabilityWaitsOnlyForARestartedProxy(t *testing.T) {
-	t.Parallel()
-	m := rollingAt(t, fsm.LevelSpans, 12)
-	m.restartBesideWrites(1)
-	waitsAfter := func(overtime time.Duration) bool {
-		now := time.Unix(0, m.fleet().Proof.BakingSince).Add(time.Minute + overtime)
-		waits, _ := m.state.AwaitedRestarts(m.fleet(), time.Minute, now)
-		return waits
-	}
-	for n := 2; n < 12; n++ {
-		m.report(stops(fmt.Sprintf("p%02d", n), 1, 2, 2))
-	}
-	if waitsAfter(0) {
-		t.Error("stability waits after a scale-down")
-	}
-	m.report(stops("p00", 2, 2, 2))
-	if !waitsAfter(0) {
-		t.Error("stability does not wait for a proxy that has restarted and is gone again")
-	}
-	if waitsAfter(2 * time.Minute) {
-		t.Error("stability waits for over two minutes")
-	}
 }
 
 // Each case uses the revision numbers of the earlier restarts again.
