@@ -79,7 +79,6 @@ func TestJoinTokens(t *testing.T) {
 	if p := newRig(t).withFleet().put(joinTokenPath+"k", "").refused(wire.CodeEnrolmentDisabled); !strings.Contains(p.Detail, "--pki-dir") {
 		t.Errorf("no remedy: %s", p.Detail)
 	}
-	newRigOn(t, newNode(newLedgerAt(fsm.LevelAgents-1)), withEnrolment).withFleet().put(joinTokenPath+"k", "").refused(wire.CodeNotFinalized)
 }
 
 func TestAgentsOfOtherFleets(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 )
 
 const (
@@ -88,21 +87,5 @@ func TestBundlePermissions(t *testing.T) {
 		if text := string(right.raw); strings.Contains(text, "edge") || !strings.Contains(text, "also affects other fleets") {
 			t.Errorf("want a notice that does not name the fleet edge: %s", text)
 		}
-	}
-}
-
-func TestBundleBeforeFinalize(t *testing.T) {
-	t.Parallel()
-	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelSources)), withEnvoy, withSealer)
-	before := r.ledger.state()
-	r.post(applyPath+"edge", bundleOf("100", "x")).refused(wire.CodeNotFinalized)
-	r.post("/api/v1/tenants/default/endpoints/web/rollback", `{"expect_version":"1-a"}`).refused(wire.CodeNotFinalized)
-	for _, path := range []string{applyPath + "edge&dry_run=true", diffPath + "edge"} {
-		if got := decoded[wire.Applied](r.post(path, bundleOf("100", "x")), 200); !got.FleetCreated || len(got.LiveChanges) != 2 {
-			t.Errorf("%s: %+v", path, got)
-		}
-	}
-	if r.ledger.state() != before {
-		t.Error("something was written")
 	}
 }

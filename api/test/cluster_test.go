@@ -95,9 +95,6 @@ func TestReadOnlyMistakes(t *testing.T) {
 func TestFinalize(t *testing.T) {
 	t.Parallel()
 	r := newRigOn(t, newNode(newLedgerAt(fsm.BaseLevel)))
-	if p := r.put(readOnlyPath, `{"read_only":true}`).refused(wire.CodeNotFinalized); !strings.Contains(p.Detail, "ecpctl cluster finalize") {
-		t.Errorf("detail: %q", p.Detail)
-	}
 	if got := decoded[wire.Cluster](r.get("/api/v1/cluster"), 200); got.FeatureLevel != 1 {
 		t.Errorf("before: %+v", got)
 	}
@@ -107,17 +104,6 @@ func TestFinalize(t *testing.T) {
 	done := decoded[wire.Finalized](r.post("/api/v1/cluster/finalize", ""), 200)
 	if again := decoded[wire.Finalized](r.post("/api/v1/cluster/finalize", ""), 200); again != done || done.FeatureLevel != fsm.SupportedLevel || done.Index == 0 {
 		t.Errorf("finalized: %+v, then %+v", done, again)
-	}
-	r.put(readOnlyPath, `{"read_only":true}`).is(200)
-}
-
-// TestFinalizedElsewhere: a node that lags does not refuse what the level knows.
-func TestFinalizedElsewhere(t *testing.T) {
-	t.Parallel()
-	r := newRigOn(t, newNode(newLedgerAt(fsm.BaseLevel)))
-	r.node.lag()
-	if _, err := r.node.Finalize(t.Context(), "bob"); err != nil {
-		t.Fatal(err)
 	}
 	r.put(readOnlyPath, `{"read_only":true}`).is(200)
 }

@@ -240,9 +240,7 @@ var problemCases = map[diagnosis.Code]problemCase{
 		x.post(fleetPath+"/rollout/pause", "").is(200)
 	}},
 	diagnosis.FeatureNotEnabled: {"note", "retranslate --fleet edge --enable", func(x *installation) {
-		x.start(newLedgerAt(fsm.LevelCanaries - 1))
-		x.post(changePath, withDocuments("", gatewayWith(plainListener), httpRoute("shop", toWeb))).is(201)
-		x.post("/api/v1/cluster/finalize", "").is(200)
+		x.storeOlderFleet(withDocuments("", gatewayWith(plainListener), httpRoute("shop", toWeb)))
 	}},
 	diagnosis.SiteFailing: {"critical", "sites shop.test --fleet edge", func(x *installation) {
 		x.putWebEndpoint()
@@ -321,20 +319,16 @@ type installation struct {
 }
 
 func newInstallation(t *testing.T) *installation {
-	x := &installation{rig: &rig{t: t}}
-	x.start(newLedger())
-	return x
-}
-
-// start replaces the cluster with a new one.
-func (x *installation) start(l *ledger) {
+	x := &installation{}
+	l := newLedger()
 	x.archive = &reports{inventory: stored(), status: wire.ArchiveStatus{State: wire.ArchiveOK}}
-	x.rig = newRigOn(x.t, newNode(l), withoutNetwork, withEnvoy, withSealer, withDirectory, withEnrolment, x.install,
+	x.rig = newRigOn(t, newNode(l), withoutNetwork, withEnvoy, withSealer, withDirectory, withEnrolment, x.install,
 		func(_ *rig, _ *api.Config, d *api.Deps) { d.Archive = x.archive }).withFleet()
 	x.limitOutbox(1 << 30)
 	l.apply(&fsmpb.Command{Op: &fsmpb.Command_AckArchived{AckArchived: &fsmpb.AckArchived{
 		Epoch: l.state().Identity().GetEpoch(), ThroughSeq: l.state().Seq(),
 	}}})
+	return x
 }
 
 func (x *installation) limitOutbox(size uint64) {

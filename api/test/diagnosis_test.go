@@ -205,8 +205,8 @@ func TestProblemsOfUpgrade(t *testing.T) {
 	t.Parallel()
 	const unserved = "note NoProxies edge"
 	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelCanaries-1)), withEnvoy, withEnrolment, new(diagnosed).install).withFleet()
-	r.post(changePath, withDocuments("", gatewayWith(plainListener), httpRoute("shop", toWeb))).is(201)
-	contains(t, r.get(problemsPath).lists("warning UpgradeUnfinished cluster", unserved), "prevents a downgrade")
+	r.storeOlderFleet(withDocuments("", gatewayWith(plainListener), httpRoute("shop", toWeb)))
+	contains(t, r.get(problemsPath).lists("warning UpgradeUnfinished cluster", "note FeatureNotEnabled edge", unserved), "prevents a downgrade")
 	r.post("/api/v1/cluster/finalize", "").is(200)
 	r.storeOlderTranslation()
 	contains(t, r.get(problemsPath).lists("warning UpgradeUnfinished edge", "note FeatureNotEnabled edge", unserved), "--dry-run")

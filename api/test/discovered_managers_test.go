@@ -35,16 +35,16 @@ func (r *rig) wantManagers(want int) {
 	}
 }
 
-func newRigForSites(t *testing.T, level uint32) *rig {
+func newRigForSites(t *testing.T) *rig {
 	t.Helper()
-	r := newRigOn(t, newNode(newLedgerAt(level)), withEnvoy, withSealer).withFleet()
+	r := newRig(t, withEnvoy, withSealer).withFleet()
 	r.put(secretsPath+"/site", tlsSecret(issued(t, "site", "ca", time.Hour, "*.example.com"))).is(http.StatusCreated)
 	return r
 }
 
 func TestNewFleetDiscoversManagers(t *testing.T) {
 	t.Parallel()
-	r := newRigForSites(t, fsm.LevelDiscoveredManagers)
+	r := newRigForSites(t)
 	r.post(changePath, gatewayWithSites(11, 42)).is(http.StatusCreated)
 	r.wantManagers(0)
 
@@ -62,11 +62,8 @@ func TestNewFleetDiscoversManagers(t *testing.T) {
 func TestOlderFleetOptsInToDiscoveredManagers(t *testing.T) {
 	t.Parallel()
 	const enable = `{"enable":["discovered-managers"]}`
-	r := newRigForSites(t, fsm.LevelDiscoveredManagers-1)
-	r.post(changePath, gatewayWithSites(10, 43)).is(http.StatusCreated)
-	contains(t, r.post(changePath, enable).refused(wire.CodeNotFinalized), "level 26")
-
-	r.post("/api/v1/cluster/finalize", "").is(http.StatusOK)
+	r := newRigForSites(t)
+	r.storeOlderFleet(gatewayWithSites(10, 43), wire.FeaturePolicies, wire.FeatureRequests)
 	r.post(changePath, gatewayWithSites(10, 44)).is(http.StatusCreated)
 	r.wantManagers(0)
 
@@ -83,7 +80,7 @@ func TestOlderFleetOptsInToDiscoveredManagers(t *testing.T) {
 // Managers are parts of a listener, so they must not make an ordinary change look like a mistake.
 func TestManagersDoNotCountAsGrowth(t *testing.T) {
 	t.Parallel()
-	r := newRigForSites(t, fsm.LevelDiscoveredManagers)
+	r := newRigForSites(t)
 	r.post(changePath, gatewayWithSites(10, 42)).is(http.StatusCreated)
 	second := strings.ReplaceAll(gatewayWithSites(100, 159), `"name":"public"`, `"name":"second"`)
 	r.post(changePath, strings.ReplaceAll(second, `"port":443`, `"port":8443`)).is(http.StatusCreated)

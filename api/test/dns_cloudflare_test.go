@@ -76,10 +76,3 @@ func TestMistakesInCloudflareIssuers(t *testing.T) {
 	}
 	r.putDNS(`{"cloudflare":{"token":"Zq3vXk9L-T2bRw8Yh_5cJd7GsA4eUp6FoK1iVx0B"}}`).is(201) // the format without a prefix
 }
-
-func TestCloudflareNeedsItsLevel(t *testing.T) {
-	t.Parallel()
-	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelIssuers-1)), withEnvoy, withSealer)
-	contains(t, r.putDNS(`{"cloudflare":{"token":"TOKEN"}}`).refused(wire.CodeNotFinalized), "level 24")
-	r.putDNS(`{"webhook":{"url":"https://dns.example.com"}}`).is(201)
-}

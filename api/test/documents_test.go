@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"reflect"
 	"slices"
 	"strings"
@@ -434,36 +433,6 @@ func TestOtherInternalTypesStayResources(t *testing.T) {
 	r := newRig(t, withEnvoy).withFleet()
 	r.change(`{"@type":"type.googleapis.com/ecp.fsm.v1.Tenant","name":"a"}`)
 	r.post(changePath, `{"delete":[{"type":"ecp.fsm.v1.Tenant","name":"a"}]}`).is(201)
-}
-
-func TestDocumentsBeforeFinalization(t *testing.T) {
-	t.Parallel()
-	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelDocuments-1)), withEnvoy).withFleet()
-	set := withDocuments("", gatewayWith(plainListener))
-	contains(t, r.post(changePath, set).refused(wire.CodeNotFinalized), "ecpctl cluster finalize")
-	r.post(applyPath+"edge", set).refused(wire.CodeNotFinalized)
-	r.post(changePath, withDocuments("")).is(http.StatusOK)
-	contains(t, decoded[wire.Changed](r.post(changePath+"?dry_run=true", set), 200), gatewayID, "ecpctl cluster finalize")
-	contains(t, decoded[wire.Applied](r.post(diffPath+"edge", set), 200).Change, gatewayID)
-}
-
-func TestPoliciesBeforeFinalization(t *testing.T) {
-	t.Parallel()
-	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelCanaries-1)), withEnvoy).withFleet()
-	set := `{"documents":[{"apiVersion":"gateway.envoyproxy.io/v1alpha1","kind":"SecurityPolicy","metadata":{"name":"a"},` +
-		`"spec":{"targetSelectors":[{"kind":"Gateway"}]}}]}`
-	contains(t, r.post(changePath, set).refused(wire.CodeNotFinalized), "ecpctl cluster finalize")
-	r.post(applyPath+"edge", set).refused(wire.CodeNotFinalized)
-
-	r = newRigOn(t, newNode(newLedgerAt(fsm.LevelAccess-1)), withEnvoy).withFleet()
-	r.post(changePath, set).is(http.StatusCreated)
-	set = strings.Replace(set, `"name":"a"`, `"name":"a","annotations":{"ecp.internal/settings":"{}"}`, 1)
-	r.post(changePath, set).refused(wire.CodeNotFinalized)
-
-	r = newRigOn(t, newNode(newLedgerAt(fsm.LevelApplications-1)), withEnvoy).withFleet()
-	r.post(changePath, set).is(http.StatusCreated)
-	set = strings.NewReplacer("SecurityPolicy", "BackendTrafficPolicy", `"{}"`, `"{\"stickyEndpoint\":true}"`).Replace(set)
-	contains(t, r.post(changePath, set).refused(wire.CodeNotFinalized), "level 18")
 }
 
 // revisionArchive has one revision, without the references and addresses of its resources.

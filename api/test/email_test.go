@@ -12,7 +12,6 @@ import (
 
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 )
 
 const kim = "kim@example.com"
@@ -100,8 +99,6 @@ func TestInvalidEmailBindings(t *testing.T) {
 	}
 	r.put(bindingPath+"x", `{"email":"`+kim+`","group":"ops","role":"viewer"}`).refused(wire.CodeInvalid, "subject")
 	r.put(bindingPath+"x", `{"email":"o'néil+ops@example.com","role":"viewer"}`).is(201)
-	old := newRigOn(t, newNode(newLedgerAt(fsm.LevelOperations-1)))
-	old.put(bindingPath+"x", `{"email":"`+kim+`","role":"viewer"}`).refused(wire.CodeNotFinalized)
 }
 
 func TestEmailAsGroup(t *testing.T) {

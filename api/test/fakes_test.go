@@ -32,7 +32,8 @@ type ledger struct {
 
 func newLedger() *ledger { return newLedgerAt(fsm.SupportedLevel) }
 
-// newLedgerAt is of a cluster that was founded at a feature level.
+// newLedgerAt is of a cluster that was founded at a feature level. Unlike a real cluster, it accepts
+// commands below [fsm.FloorLevel], so that a test can create the data of an earlier level.
 func newLedgerAt(level uint32) *ledger {
 	l := &ledger{st: fsm.New(), backups: map[string]*fsm.State{}, spread: map[string]*fsm.State{}}
 	init := initCluster("c1", "e1")

@@ -6,8 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 
@@ -19,6 +22,40 @@ func (r *rig) wantRequests(log, metrics bool) {
 	if hasMetrics := strings.Contains(string(routes.GetBody()), "shop_example_com"); hasLog != log || hasMetrics != metrics {
 		r.t.Fatalf("request log: %t, route statistics: %t; want %t and %t", hasLog, hasMetrics, log, metrics)
 	}
+}
+
+// storeOlderFleet gives the fleet its first documents as an earlier release did, with only some features.
+// The API would turn on all of them.
+func (r *rig) storeOlderFleet(change string, features ...string) {
+	r.t.Helper()
+	store := func(l *ledger, resources ...*fsmpb.Resource) {
+		change := &fsmpb.ChangeFleet{Tenant: "default", Fleet: "edge", Translated: true, Upsert: resources}
+		if result := l.apply(&fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}}); !result.GetCreated() {
+			r.t.Fatal(result)
+		}
+	}
+
+	// A copy of the cluster translates the documents, and does so again without the other features.
+	scratch := newRigOn(r.t, newNode(&ledger{st: r.ledger.state()}), withoutNetwork, withEnvoy, withSealer)
+	scratch.post("/api/v1/cluster/finalize", "").is(200)
+	scratch.post(changePath, change).is(201)
+	res, _ := scratch.latest().Resource(fsm.TypeTranslationInputs, "inputs")
+	res = proto.CloneOf(res)
+	var inputs fsmpb.TranslationInputs
+	if err := proto.Unmarshal(res.Body, &inputs); err != nil {
+		r.t.Fatal(err)
+	}
+	inputs.Features = features
+	res.Body, _ = proto.Marshal(&inputs) // it has just been decoded
+	res.Hash = fsm.ResourceHash(res.Body, nil, 0)
+	store(scratch.ledger, res)
+	scratch.post(changePath+"?force=true", `{"retranslate":true}`).is(201)
+
+	var resources []*fsmpb.Resource
+	for _, url := range scratch.latest().Types() {
+		resources = slices.AppendSeq(resources, scratch.latest().Resources(url))
+	}
+	store(r.ledger, resources...)
 }
 
 func annotatedGateway(key, value string) string {
@@ -42,9 +79,8 @@ func TestFirstPolicyOfOlderFleetDrainsOnce(t *testing.T) {
 		return `{"apiVersion":"gateway.envoyproxy.io/v1alpha1","kind":"SecurityPolicy","metadata":{"name":"` + target + `"},"spec":{
 			"targetRefs":[{"group":"gateway.networking.k8s.io","kind":"HTTPRoute","name":"` + target + `"}],"authorization":{}}}`
 	}
-	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelCanaries-1)), withEnvoy).withFleet()
-	r.post(changePath, withDocuments("", gatewayWith(plainListener), httpRoute("shop", toWeb), httpRoute("b", toWeb))).is(201)
-	r.post("/api/v1/cluster/finalize", "").is(200)
+	r := newRig(t, withEnvoy).withFleet()
+	r.storeOlderFleet(withDocuments("", gatewayWith(plainListener), httpRoute("shop", toWeb), httpRoute("b", toWeb)))
 	for i, change := range []string{
 		withDocuments("", policy("shop")), `{"delete_documents":["SecurityPolicy/default/shop"]}`, withDocuments("", policy("b")),
 	} {
@@ -59,15 +95,8 @@ func TestFirstPolicyOfOlderFleetDrainsOnce(t *testing.T) {
 func TestOlderFleetsOptInToRequests(t *testing.T) {
 	t.Parallel()
 	const enable = `{"enable":["requests"]}`
-	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelCanaries-1)), withEnvoy).withFleet()
-	r.post(changePath, withDocuments("", gatewayWith(plainListener), httpRoute("shop", toWeb))).is(201)
-	r.post(changePath, enable).refused(wire.CodeNotFinalized)
-	for key, value := range map[string]string{"request-log": "true", "access-log": "json"} {
-		contains(t, r.post(changePath, annotatedGateway(key, value)).refused(wire.CodeInvalidDocument), "cluster finalize")
-	}
-	r.post(changePath+"?dry_run=true", annotatedGateway("access-log", "stdout")).is(200)
-
-	r.post("/api/v1/cluster/finalize", "").is(200)
+	r := newRig(t, withEnvoy).withFleet()
+	r.storeOlderFleet(withDocuments("", gatewayWith(plainListener), httpRoute("shop", toWeb)))
 	r.post(changePath, `{"retranslate":true}`).is(200)
 	r.post(changePath, withDocuments(`"mode":"replace",`, gatewayWith(plainListener), httpRoute("shop", toWeb), httpRoute("b", toWeb))).is(201)
 	r.wantRequests(false, false)

@@ -41,7 +41,7 @@ func (n *loggingNode) Propose(ctx context.Context, c *fsmpb.Command) (*fsmpb.Res
 	return n.node.Propose(ctx, &fsmpb.Command{Op: &fsmpb.Command_PutPart{PutPart: part}})
 }
 
-// BenchmarkHistory adds hosts to a large fleet, without and with chunks. Run it with -benchtime=110x.
+// BenchmarkHistory adds hosts to a large fleet. Run it with -benchtime=110x.
 func BenchmarkHistory(b *testing.B) {
 	route := func(name string) string { return httpRoute(name, strings.Replace(toWeb, "web", name, 1)) }
 	site := func(name string) string {
@@ -49,14 +49,12 @@ func BenchmarkHistory(b *testing.B) {
 			`"protocol":"HTTPS","hostname":"%s.example.com","tls":{"certificateRefs":[{"name":%[1]q}]}}]}`, name)) + "," +
 			strings.Replace(route(name), `"parentRefs":[`, fmt.Sprintf(`"parentRefs":[{"kind":"ListenerSet","name":%q},`, name), 1)
 	}
-	for _, level := range []uint32{fsm.LevelChunks - 1, fsm.LevelChunks} {
-		b.Run(fmt.Sprint("routes/level=", level), func(b *testing.B) { benchmarkHistory(b, level, 3000, route) })
-		b.Run(fmt.Sprint("sites/level=", level), func(b *testing.B) { benchmarkHistory(b, level, 1000, site) })
-	}
+	b.Run("routes", func(b *testing.B) { benchmarkHistory(b, 3000, route) })
+	b.Run("sites", func(b *testing.B) { benchmarkHistory(b, 1000, site) })
 }
 
-func benchmarkHistory(b *testing.B, level uint32, hosts int, documents func(name string) string) {
-	n := &loggingNode{node: newNode(newLedgerAt(level))}
+func benchmarkHistory(b *testing.B, hosts int, documents func(name string) string) {
+	n := &loggingNode{node: newNode(newLedger())}
 	server, err := api.New(api.Config{}, api.Deps{Log: slog.New(slog.DiscardHandler), Cluster: n, Resources: resource.New()})
 	if err != nil {
 		b.Fatal(err)

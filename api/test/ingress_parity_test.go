@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 )
 
 const enableParity = `{"enable":["ingress-parity"]}`
@@ -36,20 +35,17 @@ func TestFirstGatewayForIngressesTurnsParityOn(t *testing.T) {
 
 func TestOlderFleetOptsInToIngressParity(t *testing.T) {
 	t.Parallel()
-	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelIngressParity-1)), withEnvoy, withSealer).withFleet()
+	r := newRig(t, withEnvoy, withSealer).withFleet()
 	r.put("/api/v1/tenants/default/endpoints/web", `{}`).is(http.StatusCreated)
 	r.put(secretsPath+"/site", tlsSecret(issued(t, "site", "ca", time.Hour, "shop.example.com"))).is(http.StatusCreated)
-	written := decoded[wire.Changed](r.post(changePath, withDocuments("", ingressGateway(), looseIngress("app"))), http.StatusCreated)
+	r.storeOlderFleet(withDocuments("", ingressGateway(), looseIngress("app")), wire.FeaturePolicies, wire.FeatureRequests)
+	written := decoded[wire.Changed](r.post(changePath, withDocuments("", looseIngress("other"))), http.StatusCreated)
 	for _, notice := range slices.Concat(written.Warnings, written.Notices) {
 		if strings.Contains(notice.Detail, "ingress-parity") {
 			t.Errorf("a script with --fail-on-notice would fail: %v", notice)
 		}
 	}
 	contains(t, decoded[map[string]any](r.get(documentsPath+"/Ingress/default/app"), http.StatusOK), "ready", "ingress-parity")
-	contains(t, r.post(changePath, enableParity).refused(wire.CodeNotFinalized), "level 25")
-
-	r.post("/api/v1/cluster/finalize", "").is(http.StatusOK)
-	r.post(changePath, withDocuments("", looseIngress("other"))).is(http.StatusCreated)
 	if !r.servesLongerName() {
 		t.Fatal("the upgrade has changed the path")
 	}

@@ -35,14 +35,6 @@ func newIngressRig(t *testing.T) *rig {
 	return r
 }
 
-func TestIngressesNeedTheirLevel(t *testing.T) {
-	t.Parallel()
-	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelIngresses-1)), withEnvoy).withFleet()
-	for _, object := range []string{ingressGateway(), ingressFor("app", "", "web")} {
-		contains(t, r.post(changePath, withDocuments(`"semantics":"kubernetes",`, object)).refused(wire.CodeNotFinalized), "level 20")
-	}
-}
-
 func TestIngressDocuments(t *testing.T) {
 	t.Parallel()
 	r := newIngressRig(t)

@@ -93,13 +93,6 @@ func TestLocalCARefusesBadRequests(t *testing.T) {
 	}
 	r.put(issuersPath+"/home", `{"local":{"domains":[]}}`).refused(wire.CodeInvalid, "local.domains")
 	r.put(issuersPath+"/home", `{"local":{"domains":["lab"]},"email":"ops@example.com"}`).refused(wire.CodeInvalid, "email")
-
-	old := newRigOn(t, newNode(newLedgerAt(fsm.LevelIssuers-1)), withEnvoy, withSealer)
-	index := old.ledger.state().Index()
-	contains(t, old.putLocal("home", "lab").refused(wire.CodeNotFinalized), "level 24")
-	if old.ledger.state().Index() != index {
-		t.Error("the refused request has written something")
-	}
 }
 
 func TestSitesChooseALocalCA(t *testing.T) {

@@ -7,11 +7,10 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 )
 
 // forEachConditionalWrite runs a test for each kind of PUT that takes expect_version.
-func forEachConditionalWrite(t *testing.T, level uint32, test func(w conditionalWrite)) {
+func forEachConditionalWrite(t *testing.T, test func(w conditionalWrite)) {
 	for name, w := range map[string]conditionalWrite{
 		"endpoints": {
 			path: "/api/v1/tenants/default/endpoints/web",
@@ -22,7 +21,7 @@ func forEachConditionalWrite(t *testing.T, level uint32, test func(w conditional
 		"credential": {path: secretsPath + "/consul", format: `{"for":"https://consul.test","token":"%d"}`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w.rig = newRigOn(t, newNode(newLedgerAt(level)), withEnvoy, withSealer)
+			w.rig = newRig(t, withEnvoy, withSealer)
 			test(w)
 		})
 	}
@@ -46,7 +45,7 @@ func (w conditionalWrite) ifCurrent() string {
 
 func TestExpectVersion(t *testing.T) {
 	t.Parallel()
-	forEachConditionalWrite(t, fsm.LevelPreconditions, func(w conditionalWrite) {
+	forEachConditionalWrite(t, func(w conditionalWrite) {
 		w.put(1, "?expect_version=1-a").refused(wire.CodeRevisionConflict)
 		w.put(1, "").is(201)
 		ifFirst := w.ifCurrent()
@@ -61,29 +60,13 @@ func TestExpectVersion(t *testing.T) {
 	})
 }
 
-func TestExpectVersionBeforeFinalize(t *testing.T) {
-	t.Parallel()
-	forEachConditionalWrite(t, fsm.LevelPreconditions-1, func(w conditionalWrite) {
-		w.put(1, "?expect_version=1-a").refused(wire.CodeNotFinalized)
-		w.put(1, "?expect_version=1-a&dry_run=true").refused(wire.CodeNotFinalized)
-		w.put(1, "").is(201)
-	})
-}
-
 func TestExpectVersionNone(t *testing.T) {
 	t.Parallel()
-	forEachConditionalWrite(t, fsm.LevelOutcomes, func(w conditionalWrite) {
+	forEachConditionalWrite(t, func(w conditionalWrite) {
 		w.put(1, "?expect_version=none").is(201)
 		w.put(1, "?expect_version=none").refused(wire.CodeRevisionConflict)
 		w.put(2, "?expect_version=none").refused(wire.CodeRevisionConflict)
 		w.rig.delete(w.path).is(200)
 		w.put(2, "?expect_version=none").is(201)
-	})
-}
-
-func TestExpectVersionNoneBeforeFinalize(t *testing.T) {
-	t.Parallel()
-	forEachConditionalWrite(t, fsm.LevelOutcomes-1, func(w conditionalWrite) {
-		w.put(1, "?expect_version=none").refused(wire.CodeNotFinalized)
 	})
 }

@@ -331,8 +331,4 @@ func TestPreferenceIsValidated(t *testing.T) {
 	r.patchSite("", `{"prefer":"Zone","sticky_target":true,"max_body":"1MB"}`).is(200)
 	r.patchSite("", `{"sticky":true}`).refused(wire.CodeInvalid, "sticky")
 	r.patchSite("", `{"sticky":true,"prefer":null}`).is(200)
-
-	older := newRigOn(t, newNode(newLedgerAt(fsm.LevelNearest-1)), withEnvoy, withSealer)
-	older.put(fleetPath, "").is(201)
-	older.patchSite("", `{"service":"web","tls":{"mode":"none"},"prefer":"zone"}`).refused(wire.CodeNotFinalized)
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
@@ -47,8 +46,6 @@ func TestRepeatingARevertedChangeGetsANotice(t *testing.T) {
 func TestProbeSetting(t *testing.T) {
 	t.Parallel()
 	const refuse = `{"settings":{"probe":"refuse"}}`
-	newRigOn(t, newNode(newLedgerAt(fsm.LevelProbes-1))).put(fleetPath, refuse).refused(wire.CodeNotFinalized)
-
 	r := newRig(t).withFleet()
 	r.put(fleetPath, `{"settings":{"probe":"wait"}}`).refused(wire.CodeInvalid, "settings.probe")
 	for _, step := range [][3]string{

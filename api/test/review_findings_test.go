@@ -12,7 +12,6 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway/ingress"
 )
@@ -158,10 +157,9 @@ func TestConversionThatChangesPaths(t *testing.T) {
 		}
 		return withDocuments("", objects...)
 	}
-	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelIngressParity-1)), withEnvoy, withSealer).withFleet()
+	r := newRig(t, withEnvoy, withSealer).withFleet()
 	r.put(secretsPath+"/site", tlsSecret(issued(t, "site", "ca", time.Hour, "shop.example.com"))).is(201)
-	r.post(changePath, converted(true), withReview...).findsNothing()
-	r.post("/api/v1/cluster/finalize", "").is(200)
+	r.storeOlderFleet(converted(true), wire.FeaturePolicies, wire.FeatureRequests)
 	r.post(changePath, converted(false), withReview...).is(201).finds(wire.CodePathsChanged, "shop.example.com /my-app.v2 ", "--legacy")
 	r.post(changePath, converted(true), withReview...).findsNothing()
 	r.post(changePath, enableParity).is(201)

@@ -236,29 +236,6 @@ func TestStrategies(t *testing.T) {
 	}
 }
 
-// Commands of rollouts, and strategies, need the level that knows them, also in a dry run.
-func TestRolloutsNeedTheirLevel(t *testing.T) {
-	t.Parallel()
-	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelRollout-1))).withFleet()
-	r.post(rolloutPath+"/pause", "").refused(wire.CodeNotFinalized)
-	r.post(changePath, `{"strategy":"now"}`).refused(wire.CodeNotFinalized)
-	r.post(changePath+"?dry_run=true", `{"strategy":"now"}`).refused(wire.CodeNotFinalized)
-	r.put(fleetPath, `{"settings":{"strategy":"now"}}`).refused(wire.CodeNotFinalized)
-}
-
-func TestAbortIsPreviewedBeforeTheUpgradeIsFinalized(t *testing.T) {
-	t.Parallel()
-	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelCanaries-1))).withFleet()
-	for v := range 3 {
-		r.change(listener("in", fmt.Sprintf(`,"v":%d`, v)))
-		r.verdict(fsmpb.RolloutVerdict_ADVANCE)
-	}
-	dry := decoded[wire.Changed](r.post(rolloutPath+"/abort?dry_run=true", ""), 200)
-	if dry.Restored != 1 || !slices.Equal(dry.Reverted, []uint64{2, 3}) || len(dry.Changed) != 1 {
-		t.Errorf("%+v", dry)
-	}
-}
-
 func TestRolloutNamesAMissingCanary(t *testing.T) {
 	t.Parallel()
 	r := newRolling(t)

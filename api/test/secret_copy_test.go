@@ -30,14 +30,6 @@ func newRigWithCopy(t *testing.T, options ...option) (*rig, *fsmpb.Command) {
 	}}}
 }
 
-func TestRestrictedKeyIsNotCopiedAmongOlderNodes(t *testing.T) {
-	t.Parallel()
-	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelEviction-1)), withEnvoy, withSealer, withDirectory).withFleet()
-	r.exposeWildcard("edge")
-	r.patchSite("", automaticSite, withReview...).is(200).finds(wire.CodeCertificatePending, copiedHost)
-	r.wantWildcardIn(copiedHost, false, "edge")
-}
-
 func TestUnreadableSecretIsSharedOnlyIfIssued(t *testing.T) {
 	t.Parallel()
 	for _, isIssued := range []bool{false, true} {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 )
 
 // openSealer is a key that hides as little as a test needs hidden.
@@ -144,32 +143,30 @@ func (s otherSealer) Digest(parts ...[]byte) []byte {
 	return s.openSealer.Digest(append(parts, []byte("other"))...)
 }
 
-// TestARenewedSecretKeepsItsFleets: a PUT changes them only if it names some, at every feature level that has them.
+// TestARenewedSecretKeepsItsFleets: a PUT changes them only if it names some.
 func TestARenewedSecretKeepsItsFleets(t *testing.T) {
 	t.Parallel()
-	for _, level := range []uint32{fsm.LevelIdentity, fsm.SupportedLevel} {
-		r := newRigOn(t, newNode(newLedgerAt(level)), withSecret, withEnvoy, withSealer)
-		root := []string{"Authorization", mint(t, "root", "", "admin")}
-		ann := []string{"Authorization", mint(t, "ann", "default", "operator", func(c *api.Claims) { c.Fleet = "edge" })}
-		for i, step := range []struct {
-			query string
-			who   []string
-			want  string
-		}{
-			{"?fleets=edge,mesh", root, "edge,mesh"},
-			{"", root, "edge,mesh"},
-			{"?fleets=", root, "edge,mesh"},
-			{"?fleets=*", root, ""},
-			{"", root, ""},
-			{"?fleets=edge", root, "edge"},
-			{"", ann, "edge"},
-			{"?fleets=*", ann, "edge"}, // all that she operates
-		} {
-			r.put(secretsPath+"/x"+step.query, secretOf(strconv.Itoa(i)), step.who...)
-			if now := decoded[wire.Secret](r.get(secretsPath+"/x", root...), 200); strings.Join(now.Fleets, ",") != step.want {
-				t.Errorf("level %d, after %q it is for %v, want %q", level, step.query, now.Fleets, step.want)
-			}
+	r := newRig(t, withSecret, withEnvoy, withSealer)
+	root := []string{"Authorization", mint(t, "root", "", "admin")}
+	ann := []string{"Authorization", mint(t, "ann", "default", "operator", func(c *api.Claims) { c.Fleet = "edge" })}
+	for i, step := range []struct {
+		query string
+		who   []string
+		want  string
+	}{
+		{"?fleets=edge,mesh", root, "edge,mesh"},
+		{"", root, "edge,mesh"},
+		{"?fleets=", root, "edge,mesh"},
+		{"?fleets=*", root, ""},
+		{"", root, ""},
+		{"?fleets=edge", root, "edge"},
+		{"", ann, "edge"},
+		{"?fleets=*", ann, "edge"}, // all that she operates
+	} {
+		r.put(secretsPath+"/x"+step.query, secretOf(strconv.Itoa(i)), step.who...)
+		if now := decoded[wire.Secret](r.get(secretsPath+"/x", root...), 200); strings.Join(now.Fleets, ",") != step.want {
+			t.Errorf("after %q it is for %v, want %q", step.query, now.Fleets, step.want)
 		}
-		r.put(secretsPath+"/x?fleets=*,edge", secretOf("x"), root...).refused(wire.CodeInvalidParameter)
 	}
+	r.put(secretsPath+"/x?fleets=*,edge", secretOf("x"), root...).refused(wire.CodeInvalidParameter)
 }

@@ -211,15 +211,12 @@ func TestRestoreKeepsNewAccessRules(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name, change string
-		level        uint32
 		served       uint64
-		loses        bool
 	}{
-		{name: "an allow list", change: `{"allow":["192.0.2.0/24"]}`, level: fsm.LevelRestores, served: 2},
-		{name: "below the level", change: `{"allow":["192.0.2.0/24"]}`, level: fsm.LevelRestores - 1, loses: true},
-		{name: "another backend", change: `{"targets":["10.0.0.6:80"]}`, level: fsm.LevelRestores},
+		{name: "an allow list", change: `{"allow":["192.0.2.0/24"]}`, served: 2},
+		{name: "another backend", change: `{"targets":["10.0.0.6:80"]}`},
 	} {
-		r := newRigForSites(t, c.level)
+		r := newRigForSites(t)
 		connect(t, r.ledger, "default", "edge", "p0", "10.0.0.1:1", 1)
 		for _, change := range []string{`{"targets":["10.0.0.5:80"],"tls":{"secret":"site"}}`, c.change} {
 			r.expose("shop", change)
@@ -229,7 +226,7 @@ func TestRestoreKeepsNewAccessRules(t *testing.T) {
 		}
 		backup := string(r.get(snapshotPath).raw)
 		got := decoded[wire.Restored](r.put(snapshotPath, backup, "Content-Type", wire.MediaSnapshot), 200).Paused
-		want := wire.PausedFleet{Tenant: "default", Fleet: "edge", Revision: 2, Stable: 1, Served: c.served, LosesAccessRules: c.loses}
+		want := wire.PausedFleet{Tenant: "default", Fleet: "edge", Revision: 2, Stable: 1, Served: c.served}
 		if got == nil || (*got)[0] != want {
 			t.Errorf("%s: the restore lists %+v, want %+v", c.name, got, want)
 		}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
@@ -111,7 +110,6 @@ func TestUpgradeRequestsAreChecked(t *testing.T) {
 		r.post(upgradePath, body).refused(wire.CodeInvalid, path)
 	}
 	r.post(upgradePath+"/revert", `{"to":"1.39.3"}`).refused(wire.CodeUnknownField, "to")
-	newRigOn(t, newNode(newLedgerAt(fsm.LevelOperations-1))).withFleet().post(upgradePath, `{"to":"1.40.2"}`).refused(wire.CodeNotFinalized)
 
 	r = newRig(t, withSecret)
 	r.put(fleetPath, "{}", "Authorization", mint(t, "root", "", "admin")).is(201)

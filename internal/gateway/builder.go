@@ -26,7 +26,7 @@ type builder struct {
 	fleet         string
 	oidcProviders map[string]wire.OIDCProvider
 	// requests means that the fleet has [wire.FeatureRequests].
-	requests, unfinalized bool
+	requests bool
 	// byKind has the documents of each kind in order of precedence.
 	byKind map[string][]*document.Document
 	// byID has the Namespaces and ConfigMaps, which are only looked up.
@@ -71,8 +71,8 @@ func newBuilder(ctx context.Context, in Input) *builder {
 	b := &builder{
 		fleet: in.Fleet, oidcProviders: in.OIDCProviders,
 		ctx: ctx, kubernetes: in.KubernetesSemantics, env: recorder{newAnswers(), in.Environment}, written: in.Written,
-		requests: slices.Contains(in.Features, wire.FeatureRequests), unfinalized: in.Unfinalized,
-		byKind: map[string][]*document.Document{}, byID: map[string]*document.Document{},
+		requests: slices.Contains(in.Features, wire.FeatureRequests),
+		byKind:   map[string][]*document.Document{}, byID: map[string]*document.Document{},
 		grants: map[grant]bool{}, caBundles: map[string]string{}, services: map[string]*service{},
 		labels: map[string]labels.Set{}, parents: map[string]*parent{}, ports: map[portKey]*port{}, bound: map[portKey]*port{},
 		routes: map[string]*route{}, claims: map[scope]*policy{}, labelled: map[labelKey][]*document.Document{},

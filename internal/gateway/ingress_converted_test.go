@@ -14,7 +14,6 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/document"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/gateway/ingress"
-	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // convertIngress returns a Gateway with an Ingress, and the documents that replace both.
@@ -95,14 +94,9 @@ func TestConvertedListenerKeepsForeignRoutes(t *testing.T) {
 	}
 }
 
-// The usual settings follow from the fleet's feature, so that a cluster below its level accepts the documents.
+// The usual settings follow from the fleet's feature, and not from the documents.
 func TestConvertedGatewayFollowsTheFeature(t *testing.T) {
 	_, converted := convertIngress(t, "", "own")
-	for _, doc := range converted {
-		if level := policyapi.RequiredLevel(doc.JSON); level >= policyapi.LevelIngressParity {
-			t.Errorf("%s needs level %d", doc.ID, level)
-		}
-	}
 	for feature, want := range map[string]bool{wire.FeatureIngressParity: true, wire.FeaturePolicies: false} {
 		resources := translate(t, Input{Documents: converted, Features: []string{feature}}).Resources
 		hasHealthRoute := func(res *fsmpb.Resource) bool { return strings.Contains(string(res.Body), generated.HealthRoute) }

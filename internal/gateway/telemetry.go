@@ -1,31 +1,14 @@
 package gateway
 
 import (
-	"slices"
-	"strings"
-
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
-// telemetryAnnotations are unknown to nodes below [FeaturesLevel], which also know no access log
-// other than stdout.
+// telemetryAnnotations configure logs, route statistics and traces.
 var telemetryAnnotations = []string{
 	kinds.AnnotationRouteMetrics, kinds.AnnotationRequestLog, kinds.AnnotationAccessLogFormat, kinds.AnnotationOTLP, kinds.AnnotationTracing,
-}
-
-// refuseUntilFinalized keeps out the annotations that an older node would ignore, or for which it
-// would reject the Gateway, when it translates the fleet's next change.
-func (b *builder) refuseUntilFinalized(g *gateway, annotations map[string]string) {
-	for _, key := range sortedKeys(annotations) {
-		isNew := slices.Contains(telemetryAnnotations, key) ||
-			key == kinds.AnnotationAccessLog && !g.conditions.failed(accepted) && strings.TrimSpace(annotations[key]) != "stdout"
-		if isNew {
-			b.advise(Refusal, annotationAt(g.id, key),
-				"annotation %s requires feature level %d: finalize the upgrade with `ecpctl cluster finalize`", key, FeaturesLevel)
-		}
-	}
 }
 
 // checkTelemetry checks how a Gateway's annotations for logs and traces fit together, and turns off
@@ -33,9 +16,6 @@ func (b *builder) refuseUntilFinalized(g *gateway, annotations map[string]string
 func (b *builder) checkTelemetry(g *gateway, annotations map[string]string) {
 	report := func(severity Severity, key, format string, args ...any) {
 		b.advise(severity, annotationAt(g.id, key), "annotation %s "+format, append([]any{key}, args...)...)
-	}
-	if b.unfinalized {
-		b.refuseUntilFinalized(g, annotations)
 	}
 	if g.LogFormat != "" && !g.LogStdout && !g.LogOTLP {
 		if !g.LogJSON {

@@ -9,14 +9,9 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway/document"
 )
-
-// FeaturesLevel is the feature level from which all nodes know [Input.Features], and the annotations
-// for logs, route statistics and tracing.
-const FeaturesLevel = fsm.LevelCanaries
 
 // Input is everything that a translation depends on.
 type Input struct {
@@ -40,8 +35,6 @@ type Input struct {
 	IngressHistory IngressHistory
 	// InlineSites are those that the previous revision has recorded; see [inlineSites].
 	InlineSites []string
-	// Unfinalized means that the cluster is below [FeaturesLevel]. It does not affect the resources.
-	Unfinalized bool
 	// Written has the IDs of the documents in a request. Checks that only warn are limited to them.
 	Written map[string]bool
 	// Grace raises the limits on the output. An upgrade can generate more from the same documents, and

@@ -1,5 +1,5 @@
 // Package site turns the settings of a site into Gateway API documents, and reads them back. The
-// nodes use it for the REST API, and `ecpctl expose` for --print and for older nodes.
+// nodes use it for the REST API, and `ecpctl expose` for --print.
 //
 // The documents are the only record of a site. Each field of [wire.SiteSpec] owns a few paths in
 // them: it is read from those paths, and a change that names the field writes only those, so all

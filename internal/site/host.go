@@ -6,9 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 // portNamePrefix precedes the port in the names of the documents of a site :PORT. No hostname has only digits
@@ -56,15 +53,6 @@ func Hosts(ids iter.Seq[string], documents Lookup) (hosts []string) {
 	}
 	slices.Sort(hosts)
 	return hosts
-}
-
-// HasAliasOrPort reports whether a ListenerSet is that of a site :PORT, or of a site with aliases.
-func HasAliasOrPort(listenerSet []byte) bool {
-	set := Lookup(func(string) []byte { return listenerSet }).find("")
-	if !set.isManaged() {
-		return false
-	}
-	return strings.HasPrefix(set.Metadata.Labels[wire.LabelExpose], policyapi.PortSitePrefix) || set.aliases() != nil
 }
 
 // hostOf returns the host of the site that a ListenerSet, which may be nil, belongs to, or "".

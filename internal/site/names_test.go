@@ -117,10 +117,6 @@ func TestPortSiteAcceptsOnlyItsPort(t *testing.T) {
 	f.refuses(":8080", `{"https_port": 443}`, "no HTTPS port")
 	f.refuses(":8080", `{"http_port": 80}`, "expose :80")
 	f.refuses(":8080", `{"alias": ["a.test"]}`, "needs no alias")
-	older := &Change{Host: ":80", Level: levelOptions - 1, Patch: &wire.SitePatch{SiteSpec: wire.SiteSpec{Service: "web"}}}
-	if _, err := older.Plan(nil); err == nil || !strings.Contains(err.Error(), "feature level") {
-		t.Errorf("below the feature level, got the error %v", err)
-	}
 	f.patch(":8080", "")
 	f.hasDocuments(nil)
 }

@@ -2,7 +2,6 @@ package site
 
 import (
 	"cmp"
-	"math"
 	"regexp"
 	"strconv"
 	"strings"
@@ -11,7 +10,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
-// maxBodyOption refuses larger request bodies. A site from before [policyapi.LevelApplications] keeps its
+// maxBodyOption refuses larger request bodies. A site that an earlier release wrote keeps its
 // requestBuffer until the option is set again.
 func maxBodyOption() option {
 	return option{
@@ -33,20 +32,12 @@ func maxBodyOption() option {
 		},
 		write: func(p *Plan, to object) error {
 			limit := quantityOf(p.patch.MaxBody)
-			if limit == "" || !p.change.Lacks(policyapi.LevelApplications) {
-				if limit.Bytes() > policyapi.MaxBufferedSiteBytes {
-					p.notice("max_body", "with a limit above %dMiB, chunked uploads are streamed without Content-Length, and a backend "+
-						"that needs that header reads an empty body; for such a backend, lower the limit", policyapi.MaxBufferedSiteBytes>>20)
-				}
-				delete(to, "requestBuffer")
-				return writeTrafficSetting(to, "max_body", "bodyLimit", limit)
+			if limit.Bytes() > policyapi.MaxBufferedSiteBytes {
+				p.notice("max_body", "with a limit above %dMiB, chunked uploads are streamed without Content-Length, and a backend "+
+					"that needs that header reads an empty body; for such a backend, lower the limit", policyapi.MaxBufferedSiteBytes>>20)
 			}
-			if limit.Bytes() > math.MaxUint32 {
-				return invalid("max_body", "must be below 4GiB until you run `ecpctl cluster finalize`")
-			}
-			p.notice("max_body", "proxies still buffer request bodies; set the limit again after `ecpctl cluster finalize`")
-			at(to, "requestBuffer")["limit"] = limit
-			return nil
+			delete(to, "requestBuffer")
+			return writeTrafficSetting(to, "max_body", "bodyLimit", limit)
 		},
 	}
 }

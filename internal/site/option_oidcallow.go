@@ -60,7 +60,7 @@ func (p *Plan) writeOIDCAllow(to object) error {
 	}
 	// Stored rules must not start to admit more accounts because another option changes.
 	if !slices.Equal(items, old) || slices.ContainsFunc(p.patch.OIDCAllow, needsAccountSettings) {
-		p.writeClaimRules(to, items)
+		writeClaimRules(to, items)
 	}
 	providers := list(get[object](to, "jwt"), "providers")
 	i := slices.IndexFunc(providers, func(x object) bool { return x["name"] == idTokenProvider })
@@ -116,14 +116,10 @@ func needsAccountSettings(item string) bool {
 }
 
 // writeClaimRules uses the annotation only if necessary, so that other policies stay portable.
-func (p *Plan) writeClaimRules(to object, items []string) {
+func writeClaimRules(to object, items []string) {
 	provider := idTokenProvider
-	switch _, unreadable := to[settingsField].(string); {
-	case unreadable || !slices.ContainsFunc(items, needsAccountSettings):
-	case p.change.Lacks(policyapi.LevelApplications):
-		p.notice("oidc_allow", "claims are still compared as exact strings, without domains, URLs as names or booleans; "+
-			"set them again after `ecpctl cluster finalize`")
-	default:
+	_, unreadable := to[settingsField].(string)
+	if !unreadable && slices.ContainsFunc(items, needsAccountSettings) {
 		provider, at(to, settingsField)["accounts"] = policyapi.SettingsMarker, object{"provider": idTokenProvider}
 	}
 	setOwnRules(to, claimRules(provider, items, allowedNetworks(to)))

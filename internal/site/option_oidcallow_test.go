@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 )
 
 func TestOnlyNewlyGivenClaimsGetAccountSettings(t *testing.T) {
@@ -15,12 +14,10 @@ func TestOnlyNewlyGivenClaimsGetAccountSettings(t *testing.T) {
 		f := newFleet(t)
 		f.patch(withOIDC + `,"oidc_allow":["groups=ops"]}`)
 		f.has(securityID, "!settings")
-		change := Change{Host: "a.test", Level: fsm.LevelApplications - 1, Patch: &wire.SitePatch{SiteSpec: wire.SiteSpec{OIDCAllow: []string{item}}}}
-		p, err := change.Plan(f.stored)
-		if err != nil || !strings.Contains(fmt.Sprint(p.notices), "finalize") {
-			t.Fatalf("below the feature level, the plan is %+v, %v", p, err)
-		}
-		f.stored[securityID] = p.edits[securityID]
+		// Earlier releases wrote such a claim without the settings.
+		claim, value, _ := strings.Cut(item, "=")
+		f.edit(securityID, `"name":"groups"`, fmt.Sprintf(`"name":%q`, claim))
+		f.edit(securityID, `"values":["ops"]`, fmt.Sprintf(`"values":[%q]`, value))
 		f.patch(withOIDC + `,"allow":["10.0.0.0/8"]}`)
 		f.has(securityID, "!settings")
 

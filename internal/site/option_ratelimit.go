@@ -7,7 +7,6 @@ import (
 	"strconv"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 var rate = regexp.MustCompile(`^([1-9][0-9]{0,8})/([smh])$`)
@@ -40,7 +39,7 @@ func rateLimitOption() option {
 				rules = slices.DeleteFunc(rules, isPerClient)
 				delete(get[object](to, settingsField), "rateLimit")
 			} else {
-				p.countLoginsAndNetworks(to)
+				countLoginsAndNetworks(to)
 				requests, _ := strconv.Atoi(m[1]) // it has at most nine digits
 				for _, network := range networks {
 					i := slices.IndexFunc(rules, func(r object) bool { return distinctNetwork(r) == network })
@@ -61,11 +60,9 @@ func rateLimitOption() option {
 
 // countLoginsAndNetworks makes a limit slow down password guessing, also from the many addresses that one
 // IPv6 client has. It keeps settings that the user has edited.
-func (p *Plan) countLoginsAndNetworks(spec object) {
+func countLoginsAndNetworks(spec object) {
 	_, unreadable := spec[settingsField].(string)
-	if p.change.Lacks(policyapi.LevelAccess) {
-		p.notice("rate_limit", "the limit does not yet count failed logins or group IPv6 addresses; set it again after `ecpctl cluster finalize`")
-	} else if !unreadable && at(spec, settingsField)["rateLimit"] == nil {
+	if !unreadable && at(spec, settingsField)["rateLimit"] == nil {
 		at(spec, settingsField)["rateLimit"] = object{"beforeLogin": true, "ipv6Prefix": 64}
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 )
 
 const (
@@ -114,11 +113,6 @@ func TestEditsToPoliciesSurvive(t *testing.T) {
 
 func TestRateLimitCountsLoginsAndNetworks(t *testing.T) {
 	f := newFleet(t)
-	change := Change{Host: "a.test", Level: fsm.LevelOperations, Patch: &wire.SitePatch{SiteSpec: wire.SiteSpec{RateLimit: "5/m"}}}
-	p, err := change.Plan(f.stored)
-	if err != nil || len(p.notices) != 1 || p.edits[trafficID] == nil || strings.Contains(string(p.edits[trafficID]), "settings") {
-		t.Fatalf("below the feature level, the plan is %+v, %v", p, err)
-	}
 	f.patch(`{"rate_limit":"5/m","compress":true}`)
 	f.has(trafficID, `{\"rateLimit\":{\"beforeLogin\":true,\"ipv6Prefix\":64}}`)
 	f.edit(trafficID, ":64", ":56")

@@ -6,25 +6,13 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 )
 
 func TestMaxBodyStreamsOnceItIsSetAgain(t *testing.T) {
 	f := newFleet(t)
-	beforeFinalize := func(size string) (*Plan, error) {
-		patch := &wire.SitePatch{SiteSpec: wire.SiteSpec{MaxBody: size}}
-		return (&Change{Host: "a.test", Level: fsm.LevelApplications - 1, Patch: patch}).Plan(f.stored)
-	}
-	if _, err := beforeFinalize("4GiB"); err == nil || !strings.Contains(err.Error(), "finalize") {
-		t.Errorf("a limit that no buffer can have gives %v", err)
-	}
-	p, err := beforeFinalize("200MB")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, d := range p.Documents {
-		f.stored[d.ID] = d.JSON
-	}
+	f.patch(`{"compress":true}`)
+	f.edit(trafficID, `"spec":{`, `"spec":{"requestBuffer":{"limit":"200M"},`) // as earlier releases wrote it
+	f.patch(`{}`, "compress")
 	f.patch(`{"compress":true}`)
 	f.has(trafficID, `"requestBuffer":{"limit":"200M"}`, "!bodyLimit")
 	f.hasSpec(plainSpec + `,"compress":true,"max_body":"200MB"}`)

@@ -169,9 +169,6 @@ func (p *Plan) writePaths() error {
 	if field == "" {
 		return nil
 	}
-	if p.change.Lacks(policyapi.LevelApplications) && len(p.patch.Path)+len(p.patch.Public) > 0 {
-		return notFinalized(field, policyapi.LevelApplications)
-	}
 	var stored wire.SiteSpec
 	p.before.readPaths(&stored)
 	old := p.after.rules()

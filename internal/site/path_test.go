@@ -2,7 +2,6 @@ package site
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -11,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 )
 
 // routes checks the backend of each prefix. "!" marks those that skip the login.
@@ -115,11 +113,6 @@ func TestPathsRespectEdits(t *testing.T) {
 
 func TestPathRefusals(t *testing.T) {
 	f := newFleet(t)
-	change := Change{Host: "a.test", Level: fsm.LevelOperations, Patch: &wire.SitePatch{SiteSpec: wire.SiteSpec{Public: []string{"/a"}}}}
-	_, err := change.Plan(f.stored)
-	if e, _ := errors.AsType[*Error](err); e == nil || e.Code != wire.CodeNotFinalized {
-		t.Errorf("below the feature level, the error is %v", err)
-	}
 	f.patch(`{"public":["/oauth2"]}`)
 	f.fails(withOIDC+"}", "/oauth2/callback cannot be public")
 	for i := range maxPaths - 1 {

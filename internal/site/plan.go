@@ -25,17 +25,12 @@ type Change struct {
 	Managed bool
 	// KnownKeys holds the jwks_uri that the fleet has recorded for each OIDC issuer.
 	KnownKeys map[string]string
-	// Level is the cluster's feature level. Zero stands for the latest.
-	Level uint32
 	// Result records what has been done so far.
 	Result wire.SiteChanged
 
 	// set is nil unless the change is part of one.
 	set *Set
 }
-
-// Lacks reports whether the cluster is below a feature level.
-func (c *Change) Lacks(level uint32) bool { return c.Level != 0 && c.Level < level }
 
 // Summary returns the default message for the change's revision.
 func (c *Change) Summary() string {
@@ -106,7 +101,7 @@ func (p *Plan) run() error {
 	}
 	// Each step may read what the earlier ones have chosen or written.
 	return runSteps(
-		p.checkLevel, p.resolveRemovals, p.checkPortSite, p.checkIsNoAlias, p.checkAliasNames, p.checkIngressHosts,
+		p.resolveRemovals, p.checkPortSite, p.checkIsNoAlias, p.checkAliasNames, p.checkIngressHosts,
 		// The listeners:
 		p.chooseSecret, p.chooseGateway, p.writeGateway, p.dropRenamedHTTPS, p.writeListeners,
 		p.writeGatewaySettings,

@@ -17,10 +17,6 @@ func (p *Plan) checkPortSite() error {
 	if !ok {
 		return nil
 	}
-	if p.change.Lacks(levelOptions) {
-		return refuse(wire.CodeNotFinalized, PathHost,
-			"a site without a hostname needs feature level %d; upgrade all nodes, then run: ecpctl cluster finalize", levelOptions)
-	}
 	secret, _ := p.before.secret()
 	tls := cmp.Or(p.patch.TLS, &wire.SiteTLS{Mode: wire.TLSNone})
 	keepsSecret := secret != "" && tls.Secret == secret

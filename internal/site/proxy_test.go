@@ -2,7 +2,6 @@ package site
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
 
 func TestNormalizeProxyOptions(t *testing.T) {
@@ -178,19 +176,5 @@ func TestProxyHeadersWithTrustedHops(t *testing.T) {
 	f.patch(`{"gateway": "infra/other"}`)
 	if mode := f.result.Spec.ProxyHeaders; mode != wire.ProxyHeadersRemove {
 		t.Errorf("after the move, the mode is %q", mode)
-	}
-}
-
-func TestProxyHeadersNeedTheirLevel(t *testing.T) {
-	for _, mode := range []string{"", wire.ProxyHeadersRemove, wire.ProxyHeadersSet} {
-		patch := &wire.SitePatch{SiteSpec: wire.SiteSpec{Service: "web", ProxyHeaders: mode}}
-		p, err := (&Change{Host: "a.test", Patch: patch, Level: levelOptions - 1}).Plan(nil)
-		if mode == wire.ProxyHeadersSet {
-			if e, _ := errors.AsType[*Error](err); e == nil || e.Code != wire.CodeNotFinalized {
-				t.Errorf("set gives %v", err)
-			}
-		} else if err != nil || strings.Contains(fmt.Sprintf("%s", p.Objects()), policyapi.AnnotationProxyHeaders) {
-			t.Errorf("%q gives an annotation or the error %v", mode, err)
-		}
 	}
 }

@@ -37,14 +37,6 @@ func (p *Plan) writeProxyHeaders() error {
 	if mode == "" && !isNewRoute && !p.resets(field) {
 		return nil
 	}
-	if p.change.Lacks(levelOptions) {
-		switch mode {
-		case wire.ProxyHeadersSet:
-			return notFinalized(field, levelOptions)
-		case "": // the default is still to remove them
-			return nil
-		}
-	}
 	if p.after.gatewaySettings().TrustedHops > 0 {
 		const reason = "%s has the annotation %s, so its sites forward the load balancer's X-Real-IP and X-Forwarded-Host"
 		switch mode {

@@ -189,7 +189,7 @@ func (p *SetPlan) newMember(host string, entry *wire.SiteEntry, index int) *Memb
 		s.changes[host] = c
 	}
 	c.Patch = nil
-	c.KnownKeys, c.Level = s.Template.KnownKeys, s.Template.Level
+	c.KnownKeys = s.Template.KnownKeys
 	m := &Member{Change: c, Entry: entry, Index: index, differs: true}
 	m.previous = Read(host, p.documents.lookup, c.Managed)
 	if m.previous != nil {
@@ -299,7 +299,7 @@ func (p *SetPlan) writeShared() error {
 			}
 			continue
 		}
-		if err := runSteps(plan.checkLevel, plan.writeGatewaySettings); err != nil {
+		if err := plan.writeGatewaySettings(); err != nil {
 			return err
 		}
 		p.Notices = slices.Concat(p.Notices, plan.notices, plan.warnings)

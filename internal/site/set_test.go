@@ -284,13 +284,3 @@ func TestRemovalOfOneItem(t *testing.T) {
 		t.Errorf("removing the last range gives %v", err)
 	}
 }
-
-func TestOlderLevelsSeeNoNewFields(t *testing.T) {
-	spec := &wire.SiteSpec{Compress: true, IdleTimeout: "1h", ProxyHeaders: wire.ProxyHeadersRemove}
-	if got, _ := json.Marshal(ForLevel(spec, levelOptions-1)); string(got) != `{"compress":true}` {
-		t.Errorf("below the level, the settings are %s", got)
-	}
-	if got := ForLevel(spec, levelOptions); got.IdleTimeout != "1h" {
-		t.Errorf("at the level, the settings are %+v", got)
-	}
-}

@@ -146,7 +146,7 @@ func (s *Service) putCertificate(c *rest.Call) (*rest.Response, error) {
 		return nil, err
 	}
 	if keepFleets {
-		spec.Fleets = st.CertificateFleets(tenant, name) // older feature levels ignore KeepFleets
+		spec.Fleets = st.CertificateFleets(tenant, name) // a placeholder secret needs them too
 	}
 	command := &fsmpb.PutCertificate{Tenant: tenant, Name: name, Spec: spec, KeepFleets: keepFleets}
 	key, err := c.IdempotencyKey(raw)
@@ -177,8 +177,7 @@ func (s *Service) PrepareSecret(c *rest.Call, st *fsm.State, command *fsmpb.PutC
 		out.widened = !secrets.ServesAll(x, command.Spec.Fleets)
 		out.withdrawn = s.deps.Secrets.MustWithdrawCopy(st, x, command.Spec.Fleets)
 	}
-	leftToApply := st.FeatureLevel() >= fsm.LevelPreconditions && !out.widened
-	if exists && (leftToApply || slices.Equal(x.Fleets, command.Spec.Fleets)) {
+	if exists && !out.widened { // Apply restricts the secret
 		return PreparedSecret{}, nil
 	}
 	if _, _, err := s.node.DryRun(c, &fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}}); err != nil {

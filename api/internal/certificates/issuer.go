@@ -95,7 +95,7 @@ func (s *Service) putIssuer(c *rest.Call) (*rest.Response, error) {
 	old, _ := st.Issuer(tenant, name)
 	put := &fsmpb.PutIssuer{Tenant: tenant, Name: name, Spec: spec}
 	if in.Local != nil {
-		err = s.generateLocalCA(c, put)
+		err = s.generateLocalCA(put)
 	} else {
 		err = s.sealPasswords(tenant, name, &in, old.GetSpec(), spec)
 	}

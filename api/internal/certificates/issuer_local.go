@@ -70,10 +70,7 @@ func decodeLocalIssuer(d *decode.Decoder, in *wire.IssuerPut) *fsmpb.IssuerSpec 
 
 // generateLocalCA adds the certificates and the encrypted key to a command. Apply discards them if the
 // CA exists, so neither a repeated nor a concurrent request replaces a root that clients trust.
-func (s *Service) generateLocalCA(c *rest.Call, put *fsmpb.PutIssuer) error {
-	if err := s.node.RequireLevelFor(c, &fsmpb.Command{Op: &fsmpb.Command_PutIssuer{PutIssuer: put}}); err != nil {
-		return err
-	}
+func (s *Service) generateLocalCA(put *fsmpb.PutIssuer) error {
 	spec := put.Spec
 	ca, err := pki.NewLocalCA(put.Name, spec.Local.Domains, time.Now())
 	if err != nil {

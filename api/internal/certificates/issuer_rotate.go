@@ -90,9 +90,8 @@ func (s *Service) rotateAccount(c *rest.Call) (*rest.Response, error) {
 	return &rest.Response{Body: out}, nil
 }
 
-// rotationOf reads a request. The issuer is a query parameter because older nodes ignore the body:
-// they must reject a request with a binding, not rotate without it. Without that parameter the body
-// is still ignored, since released clients send an empty one without a Content-Type.
+// rotationOf reads a request. Without the query parameter issuer, the body is ignored, since
+// released clients send an empty one without a Content-Type.
 func (s *Service) rotationOf(c *rest.Call, st *fsm.State) (out rotation, err error) {
 	tenant, name := c.Param("tenant"), c.Query.Get("issuer")
 	if out.force, err = c.QueryBool("force"); err != nil || name == "" {

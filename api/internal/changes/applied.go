@@ -15,17 +15,11 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// previewBundle responds with what a bundle would change. It works at every feature level, so that
-// a client can check a whole bundle before it falls back to writing the parts separately.
+// previewBundle responds with what a bundle would change.
 func (s *Service) previewBundle(c *rest.Call, b *Bundle, in pipeline.Submission) (*rest.Response, error) {
 	content, err := c.QueryBool("content")
 	if err != nil {
 		return nil, err
-	}
-	for _, command := range pipeline.PartsOf(in.Command) {
-		if err := s.node.RequireLevelFor(c, command); err != nil {
-			return nil, err
-		}
 	}
 	in.DryRun = true
 	o, err := s.deps.Pipeline.Submit(c, in)

@@ -268,7 +268,6 @@ func (s *Service) AddSecret(c *rest.Call, b *Bundle, name string, raw []byte, re
 		return notes, nil
 	}
 	notices, errs := s.deps.Secrets.CheckCertificate(b.Tenant, name, plain)
-	errs = append(errs, s.deps.Secrets.CheckPasswords(plain)...)
 	if errs != nil {
 		clear(plain)
 		return errs, nil
@@ -278,7 +277,8 @@ func (s *Service) AddSecret(c *rest.Call, b *Bundle, name string, raw []byte, re
 	b.secrets = append(b.secrets, bundled[*fsmpb.PutSecret]{command: command, warnings: notes, notices: notices})
 	if restrict {
 		command.Within, command.Fleets = c.PermittedFleets(), []string{b.Fleet}
-		return nil, s.deps.Secrets.KeepFleets(c, command)
+		command.KeepFleets = true
+		return nil, nil
 	}
 	return nil, s.deps.Secrets.SetFleets(c, command)
 }

@@ -205,9 +205,6 @@ func (s *Service) change(c *rest.Call, in pipeline.Submission) (*rest.Response, 
 	if !dry {
 		return &rest.Response{Status: rest.WriteStatus(changeResult(o.Result)), Body: s.WriteResponse(c, s.node.State(), in.Change, o)}, nil
 	}
-	if in.Command.GetControlRollout() != nil {
-		describeAbort(o.After, c.Param("tenant"), c.Param("fleet"), o.Result)
-	}
 	body, err := s.DryRunResponse(c, c.Param("fleet"), in.Change, o, content)
 	return &rest.Response{Body: body}, err
 }

@@ -5,17 +5,8 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
-
-// describeAbort completes the result of a simulated abort, which has no details below
-// fsm.LevelCanaries.
-func describeAbort(after *fsm.State, tenant, fleet string, r *fsmpb.Result) {
-	if rev, ok := after.Revision(tenant, fleet, 0); ok && rev.Info.GetIndex() == after.Index() {
-		r.Changed, r.Restored, r.RevertedThrough = rev.Info.GetChanged(), rev.Info.GetRollbackOf(), rev.Info.GetRevision()-1
-	}
-}
 
 // control makes a handler that asks something of the rollout under way. The answer has the newest
 // revision: to abort a rollout or to retry one makes another.

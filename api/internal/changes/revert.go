@@ -89,7 +89,7 @@ func (s *Service) PlanRevert(ctx context.Context, st *fsm.State, tenant, fleet s
 		ch.Plan, err = s.deps.Translations.Plan(ctx, st, ch.Request)
 	}
 	if err == nil {
-		err = ch.RewriteCommand(st)
+		err = ch.RewriteCommand()
 	}
 	if p, ok := errors.AsType[*wire.Problem](err); ok {
 		detail := p.Detail

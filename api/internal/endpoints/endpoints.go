@@ -156,7 +156,7 @@ func (s *Service) putEndpoints(c *rest.Call) (*rest.Response, error) {
 	if command.Place, err = placeOf(c); err != nil {
 		return nil, err
 	}
-	if command.ExpectVersion, err = s.node.ExpectedVersion(c); err != nil {
+	if command.ExpectVersion, err = c.ExpectedVersion(); err != nil {
 		return nil, err
 	}
 	warnings, err := s.decodeEndpoints(c.Ctx, raw, command)

@@ -93,7 +93,7 @@ func decodeFleet(raw []byte, to *fsmpb.PutFleet) error {
 		to.Labels = decodeLabels(d, in.Labels)
 	}
 	if s := in.Settings; s != nil {
-		to.Settings = cmp.Or(to.Settings, &fsmpb.FleetSettings{})
+		to.Settings = &fsmpb.FleetSettings{}
 		if n := s.RevisionHistoryLimit; n != nil {
 			if to.Settings.RevisionHistoryLimit = *n; *n > maxHistoryLimit {
 				d.Fail(wire.CodeInvalid, "settings.revision_history_limit", "must be at most %d, not %d", maxHistoryLimit, *n)
@@ -154,12 +154,6 @@ func (s *Service) patchFleet(c *rest.Call) (*rest.Response, error) {
 		return nil, err
 	}
 	command := &fsmpb.PutFleet{Tenant: f.GetTenant(), Name: f.GetName(), Keep: &fsmpb.KeepFleet{}}
-	if st.FeatureLevel() < fsm.LevelBounds {
-		// Older nodes replace the whole fleet, so send the current values too. A concurrent change
-		// between this read and the write is lost.
-		f = proto.CloneOf(f)
-		command.Labels, command.Settings, command.Keep = f.Labels, f.Settings, nil
-	}
 	return s.writeFleet(c, raw, command)
 }
 
@@ -168,10 +162,10 @@ func (s *Service) writeFleet(c *rest.Call, raw []byte, command *fsmpb.PutFleet) 
 	if err := decodeFleet(raw, command); err != nil {
 		return nil, err
 	}
-	now := s.node.State()
-	omitted := command.GetSettings().GetSiteCheck() == 0 && now.FeatureLevel() >= fsm.LevelSites
-	// The controller's default is set here, because older controllers do not know the setting.
-	if _, exists := now.Fleet(command.Tenant, command.Name); omitted && !exists && command.Labels[kinds.LabelManagedBy] != "" {
+	_, exists := s.node.State().Fleet(command.Tenant, command.Name)
+	omitted := command.GetSettings().GetSiteCheck() == 0
+	// The controller's fleets only report, because Kubernetes applies routes and Deployments in any order.
+	if omitted && !exists && command.Labels[kinds.LabelManagedBy] != "" {
 		command.Settings = cmp.Or(command.Settings, &fsmpb.FleetSettings{})
 		command.Settings.SiteCheck = fsmpb.SiteCheck_REPORT
 	}
@@ -179,21 +173,22 @@ func (s *Service) writeFleet(c *rest.Call, raw []byte, command *fsmpb.PutFleet) 
 	if err != nil {
 		return nil, err
 	}
-	labels, settings := command.Labels, settingsJSON(command.Settings)
+	labels := command.Labels
+	var settings *fsmpb.FleetSettings
 	if command.Keep != nil {
 		st, err := s.node.Cluster.WaitApplied(c.Ctx, r.GetIndex())
 		if err != nil {
 			return nil, s.node.OutcomeUnknownError(c, err)
 		}
 		f, _ := st.Fleet(command.Tenant, command.Name)
-		labels, settings = f.GetLabels(), settingsJSON(f.GetSettings())
-	} else if now.FeatureLevel() >= fsm.LevelSites {
+		labels, settings = f.GetLabels(), f.GetSettings()
+	} else {
 		f, _ := s.node.StateAfter(c, r).Fleet(command.Tenant, command.Name)
-		settings = settingsJSON(settingsAfterPut(command.Settings, f.GetSettings()))
+		settings = settingsAfterPut(command.Settings, f.GetSettings())
 	}
 	return &rest.Response{Status: rest.WriteStatus(r), Body: wire.FleetWritten{
 		Name: command.Name, Tenant: command.Tenant, Revision: r.GetRevision(), Index: r.GetIndex(),
-		Labels: rest.LabelsJSON(labels), Settings: settings, Unchanged: r.GetUnchanged(),
+		Labels: rest.LabelsJSON(labels), Settings: settingsJSON(settings), Unchanged: r.GetUnchanged(),
 	}}, nil
 }
 

@@ -10,8 +10,7 @@ import (
 
 // excuseGrowth keeps the output of a newer translator from causing would_grow. It forces a translated
 // command that passes all other guards, and would pass that one if the fleet had been retranslated
-// before. That needs no feature level, so it works before an upgrade is finalized. The command applies
-// only to the revision in st.
+// before. The command applies only to the revision in st.
 func (ch *ChangeRequest) excuseGrowth(c *rest.Call, st *fsm.State) error {
 	to := ch.Command
 	if ch.excused { // for an earlier revision

@@ -46,12 +46,5 @@ func (s *Service) ReadRollback(c *rest.Call) (raw []byte, in wire.RollbackLive, 
 	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, in, nil, err
 	}
-	need := uint32(fsm.LevelBounds)
-	if in.ExpectVersion != "" { // Apply ignores it at lower levels
-		need = fsm.LevelPreconditions
-	}
-	if st.FeatureLevel() < need {
-		return nil, in, nil, rest.NotFinalizedError(need, st)
-	}
 	return raw, in, st, nil
 }

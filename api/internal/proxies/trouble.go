@@ -126,7 +126,7 @@ func restartTrouble(st *fsm.State, row *fsmpb.Proxy, ecpctl func(command string)
 	f, _ := st.Fleet(row.GetTenant(), row.GetFleet())
 	detail := "it has restarted repeatedly"
 	isHeld := rolloutstate.SubjectOf(f.GetExperiment(), row.GetId()).GetRole() == fsmpb.Experiment_Subject_HELD
-	if isHeld && st.FeatureLevel() >= fsm.LevelBoundedHolds {
+	if isHeld {
 		detail += fmt.Sprintf("; if that was planned, %q ends its hold, and skips any remaining steps",
 			ecpctl("rollout promote --full --fleet "+f.GetName()))
 	}

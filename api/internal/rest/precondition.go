@@ -9,9 +9,8 @@ import (
 // the replicated state keeps that result for retries.
 const maxVersionBytes = 64
 
-// ExpectedVersion returns the parameter expect_version, or "" for an unconditional write. It refuses
-// a precondition that Apply would not enforce at the cluster's feature level.
-func (n *Node) ExpectedVersion(c *Call) (string, error) {
+// ExpectedVersion returns the parameter expect_version, or "" for an unconditional write.
+func (c *Call) ExpectedVersion() (string, error) {
 	const name = "expect_version"
 	if !c.Query.Has(name) {
 		return "", nil
@@ -20,8 +19,5 @@ func (n *Node) ExpectedVersion(c *Call) (string, error) {
 	if version == "" || len(version) > maxVersionBytes {
 		return "", problem.InvalidParameter(name, "must be the version from a GET, or %q, not %.100q", fsm.VersionNone, version)
 	}
-	if version == fsm.VersionNone {
-		return version, n.requireLevel(c, fsm.LevelOutcomes)
-	}
-	return version, n.requireLevel(c, fsm.LevelPreconditions)
+	return version, nil
 }

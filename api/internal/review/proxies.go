@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 )
 
 // unrecordedProxies finds a rollout that may not know all of its proxies.
@@ -14,12 +13,9 @@ func (r *Review) unrecordedProxies(context.Context) ([]wire.FieldError, error) {
 	if r.from == r.to || r.after.CanRecordProxy(r.change.Tenant) {
 		return nil, nil
 	}
-	advice := "raise the nodes' --state-budget"
-	if r.after.FeatureLevel() < fsm.LevelEviction {
-		advice += ", or run `ecpctl cluster finalize`, after which the records of departed proxies make room"
-	}
 	detail := fmt.Sprintf("the quota for proxy records of tenant %q is exhausted, and the rollout cannot protect proxies "+
-		"without a record: they are never canaries, and their rejections cause no rollback; %s", r.change.Tenant, advice)
+		"without a record: they are never canaries, and their rejections cause no rollback; "+
+		"raise the nodes' --state-budget", r.change.Tenant)
 	return []wire.FieldError{{Code: wire.CodeProxiesUnrecorded, Detail: detail}}, nil
 }
 

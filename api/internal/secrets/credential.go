@@ -59,7 +59,7 @@ func (s *Service) putCredential(c *rest.Call, raw []byte) (*rest.Response, error
 	command.Hash = s.deps.Sealer.Digest(command.Hash, []byte(in.For))
 	command.Info = &fsmpb.SecretInfo{Kind: kindCredential, For: in.For}
 	clear(plain)
-	if command.ExpectVersion, err = s.node.ExpectedVersion(c); err != nil {
+	if command.ExpectVersion, err = c.ExpectedVersion(); err != nil {
 		return nil, err
 	}
 	sum, err := seal.BodyDigest(s.deps.Sealer, raw)

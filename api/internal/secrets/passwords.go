@@ -22,20 +22,6 @@ func passwordFile(plain []byte) ([]byte, error) {
 	return append([]byte(file.GetInlineString()), file.GetInlineBytes()...), err
 }
 
-// CheckPasswords refuses a secret with users that older nodes would not send to their proxies. It uses
-// those nodes' error code, on which every Kubernetes controller revokes the previous passwords.
-func (s *Service) CheckPasswords(plain []byte) []wire.FieldError {
-	if s.node.State().FeatureLevel() >= fsm.LevelApplications {
-		return nil
-	}
-	if file, _ := passwordFile(plain); credentials.IsPlainSHA(file) {
-		return nil
-	}
-	return []wire.FieldError{{Path: "generic_secret.secrets", Code: wire.CodeInvalidResource, Detail: fmt.Sprintf(
-		"apr1 hashes and comments after a hash require feature level %d: run `ecpctl cluster finalize`, or use `htpasswd -s`",
-		fsm.LevelApplications)}}
-}
-
 // UsersIn returns the users in a secret. There are none if the secret is nil,
 // or if the fleet may not use it.
 func (s *Service) UsersIn(x *fsmpb.Secret, fleet string) ([]credentials.User, error) {

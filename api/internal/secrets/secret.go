@@ -86,7 +86,8 @@ func (s *Service) SetFleets(c *rest.Call, command *fsmpb.PutSecret) error {
 	command.Fleets = command.Within
 	switch named := c.Query.Get("fleets"); named {
 	case "":
-		return s.KeepFleets(c, command)
+		command.KeepFleets = true
+		return nil
 	case AllFleets:
 		return nil
 	default:
@@ -102,24 +103,6 @@ func (s *Service) SetFleets(c *rest.Call, command *fsmpb.PutSecret) error {
 	}
 	slices.Sort(command.Fleets)
 	command.Fleets = slices.Compact(command.Fleets)
-	return nil
-}
-
-// KeepFleets makes a command leave the fleets of an existing secret unchanged.
-func (s *Service) KeepFleets(c *rest.Call, command *fsmpb.PutSecret) error {
-	command.KeepFleets = true
-	if s.node.State().FeatureLevel() >= fsm.LevelBounds {
-		return nil
-	}
-	st, err := s.node.ConfirmedState(c.Ctx)
-	if err != nil || st.FeatureLevel() >= fsm.LevelBounds {
-		return err
-	}
-	// Older nodes replace them. A change between the read and the write is lost then.
-	command.KeepFleets = false
-	if x, ok := st.Secret(command.Tenant, command.Name); ok && MayWrite(c, x) {
-		command.Fleets = x.GetFleets()
-	}
 	return nil
 }
 
@@ -144,7 +127,6 @@ func (s *Service) putSecret(c *rest.Call) (*rest.Response, error) {
 		return nil, problem.InvalidBody(notes)
 	}
 	notices, errs := s.CheckCertificate(tenant, name, plain)
-	errs = append(errs, s.CheckPasswords(plain)...)
 	if errs != nil {
 		clear(plain)
 		return nil, problem.InvalidBody(errs)
@@ -155,7 +137,7 @@ func (s *Service) putSecret(c *rest.Call) (*rest.Response, error) {
 	if err := s.SetFleets(c, command); err != nil {
 		return nil, err
 	}
-	if command.ExpectVersion, err = s.node.ExpectedVersion(c); err != nil {
+	if command.ExpectVersion, err = c.ExpectedVersion(); err != nil {
 		return nil, err
 	}
 	sum, err := seal.BodyDigest(s.deps.Sealer, raw)

@@ -20,7 +20,6 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
-	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
@@ -263,7 +262,7 @@ func (s *Service) gatherSites(c *rest.Call, st *fsm.State, fleets []*siteFleet, 
 			q.Rows.Clusters = append(q.Rows.Clusters, f.sites[i].Statistics...)
 		}
 		namesRoutes := len(q.Rows.Clusters) > 0 // otherwise the query is for all, and must stay so
-		f.countsBackends = namesRoutes && len(f.sites) == 1 && st.FeatureLevel() >= policyapi.LevelSiteOptions
+		f.countsBackends = namesRoutes && len(f.sites) == 1
 		if f.countsBackends {
 			clusters := f.sites[0].Clusters
 			rows := sitelist.ClusterRows(f.revision, clusters[:min(len(clusters), maxSiteRules)], revision.ClusterStatName)

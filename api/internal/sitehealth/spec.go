@@ -42,6 +42,6 @@ func (s *Service) describeSite(st *fsm.State, f *siteFleet, out *wire.Site) {
 // specInForce returns the settings of a site, without the options that other policies override.
 func (s *Service) specInForce(st *fsm.State, f *siteFleet, host string, policies []string) *wire.SiteSpec {
 	documents := site.InForce(host, fleetstate.Documents(f.revision), policies)
-	spec := site.ForLevel(siteSpec(st, f.revision, f.all, host, documents), st.FeatureLevel())
+	spec := siteSpec(st, f.revision, f.all, host, documents)
 	return s.deps.Secrets.WithUsers(spec, st, f.revision, host, documents)
 }

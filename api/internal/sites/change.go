@@ -181,8 +181,6 @@ func (x *siteChange) run(raw []byte) error {
 		x.Result.Previous = s.deps.Secrets.WithUsers(x.Result.Previous, before, x.planned, x.Host, fleetstate.Documents(x.planned))
 	}
 	x.describeUsers(st)
-	x.Result.Previous = site.ForLevel(x.Result.Previous, st.FeatureLevel())
-	x.Result.Spec = site.ForLevel(x.Result.Spec, st.FeatureLevel())
 	if row, ok := st.Certificate(x.Result.Tenant, x.Host); ok && site.IsAutomatic(x.Result.Spec) && certificates.MayUse(c, st, row) {
 		x.Result.Certificate = new(certificates.CertificateJSON(st, row))
 	}
@@ -236,7 +234,8 @@ func (x *siteChange) prepare(st *fsm.State) (err error) {
 	if x.plan != nil && rev == x.planned {
 		return nil
 	}
-	x.planned, x.KnownKeys, x.Level = rev, knownKeys(rev), st.FeatureLevel()
+	x.planned = rev
+	x.KnownKeys = knownKeys(rev)
 	if x.plan, err = x.Plan(storedDocuments(rev)); err != nil {
 		return err
 	}

@@ -31,8 +31,6 @@ type secretCopy struct {
 	// source is nil if no copy is needed. isOwn means that the site has named it, and so could keep it.
 	source *fsmpb.Secret
 	isOwn  bool
-	// isUnguarded means that an older node could later share the copy with any fleet.
-	isUnguarded bool
 	// fleets may use the copy; none means all. version is that of the secret that it replaces.
 	fleets  []string
 	version string
@@ -104,7 +102,6 @@ func (x *siteChange) planCopy(st *fsm.State, host string) secretCopy {
 		secret, _ := st.Secret(tenant, name)
 		if usable(name, x.Fleet) && names.CertificateCovers(secrets.LeafOf(secret).GetDnsNames(), host) {
 			planned.source = secret
-			planned.isUnguarded = st.FeatureLevel() < fsm.LevelEviction
 			break
 		}
 	}
@@ -113,9 +110,6 @@ func (x *siteChange) planCopy(st *fsm.State, host string) secretCopy {
 
 // wouldSpreadKey reports whether the copy could reach a fleet that may not use its source.
 func (c secretCopy) wouldSpreadKey() bool {
-	if c.isUnguarded {
-		return !secrets.ServesAll(c.source, nil)
-	}
 	return c.source != nil && !secrets.ServesAll(c.source, c.fleets)
 }
 

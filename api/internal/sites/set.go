@@ -216,7 +216,7 @@ func (x *siteSet) prepare(st *fsm.State) error {
 	if x.plan != nil && rev == x.planned {
 		return nil
 	}
-	x.Template.KnownKeys, x.Template.Level = knownKeys(rev), st.FeatureLevel()
+	x.Template.KnownKeys = knownKeys(rev)
 	x.State = x.s.siteStates(st, x.bundle.Tenant, rev)
 	plan, errs := x.Plan(storedDocuments(rev))
 	if errs != nil {

@@ -220,8 +220,8 @@ func (c *Cache) MissingFeatures(ctx context.Context, st *fsm.State, tenant, name
 	if !v.translated {
 		return nil
 	}
-	wanted := initialFeatures(st)
-	if v.servesIngresses && st.FeatureLevel() >= fsm.LevelIngressParity {
+	wanted := initialFeatures()
+	if v.servesIngresses {
 		wanted = append(wanted, wire.FeatureIngressParity)
 	}
 	return slices.DeleteFunc(wanted, func(feature string) bool { return slices.Contains(v.features, feature) })

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
@@ -17,13 +16,9 @@ func servesIngresses(e entry) bool {
 	return e.doc.Object.GetAnnotations()[kinds.AnnotationIngressClasses] != "" || e.doc.Object.GetLabels()[kinds.LabelConverted] == "true"
 }
 
-// startsServingIngresses reports whether the change adds the fleet's first Gateway for Ingresses, at a
-// feature level at which all nodes know [wire.FeatureIngressParity]. No visitor then relies on how
-// earlier releases served them.
+// startsServingIngresses reports whether the change adds the fleet's first Gateway for Ingresses.
+// No visitor then relies on how earlier releases served them.
 func (p *planner) startsServingIngresses(entries []entry) bool {
-	if p.st.FeatureLevel() < fsm.LevelIngressParity {
-		return false
-	}
 	servedBefore := p.before != nil && slices.ContainsFunc(p.before.entries, servesIngresses)
 	return !servedBefore && slices.ContainsFunc(entries, servesIngresses)
 }

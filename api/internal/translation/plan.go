@@ -214,29 +214,23 @@ func (p *planner) input(entries []entry, edits map[resourceID]*fsmpb.Resource) g
 	return gateway.Input{
 		Documents: documentsOf(entries), KubernetesSemantics: p.req.kubernetesSemantics(p.recorded),
 		Environment: withSecrets{env, p.req.pendingSecrets(p.st)}, Written: written, Grace: p.before.oversized(),
-		Features: p.features(entries), Unfinalized: p.st.FeatureLevel() < gateway.FeaturesLevel,
+		Features:      p.features(entries),
 		OIDCProviders: gateway.OIDCProviders(p.recorded, p.req.OIDCProviders), RetiredSessionKeys: p.retireSessionKeys(entries),
 		IngressHistory: p.before.ingressHistory(), InlineSites: p.recorded.GetInlineSites(),
 	}
 }
 
 // initialFeatures returns the features that every new fleet gets.
-func initialFeatures(st *fsm.State) (features []string) {
-	if st.FeatureLevel() >= gateway.FeaturesLevel {
-		features = []string{wire.FeaturePolicies, wire.FeatureRequests}
-	}
-	if st.FeatureLevel() >= fsm.LevelDiscoveredManagers {
-		features = append(features, wire.FeatureDiscoveredManagers)
-	}
-	return features
+func initialFeatures() []string {
+	return []string{wire.FeaturePolicies, wire.FeatureRequests, wire.FeatureDiscoveredManagers}
 }
 
 // features returns the fleet's features after the change. Turning one on drains listeners, so only a
 // fleet's first documents get them without asking. A policy asks for its filters.
 func (p *planner) features(entries []entry) []string {
 	features := slices.Concat(p.recorded.GetFeatures(), p.req.Enable)
-	if !p.base.HasDocuments() && p.st.FeatureLevel() >= gateway.FeaturesLevel {
-		features = initialFeatures(p.st)
+	if !p.base.HasDocuments() {
+		features = initialFeatures()
 	}
 	if p.startsServingIngresses(entries) {
 		features = append(features, wire.FeatureIngressParity)

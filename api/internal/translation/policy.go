@@ -24,8 +24,8 @@ func isPolicy(e entry) bool {
 	return kind.Group == kinds.EnvoyGatewayGroup && kind.Role == kinds.Policy || kind.Role == kinds.Expanded
 }
 
-// prunes reports whether the request removes a stored document by not listing it. Older clients leave
-// Ingresses and Envoy Gateway's kinds out of their requests, and must not remove a login that way.
+// prunes reports whether the request removes a stored document by not listing it. A client may leave
+// Ingresses and Envoy Gateway's kinds out of its request, and must not remove a login that way.
 func (r *Request) prunes(doc *document.Document) bool {
 	if !r.Replace || len(r.Documents) == 0 {
 		return false

@@ -52,7 +52,7 @@ func (r *Request) editsDocuments() bool {
 // accepts a state that lags behind, so that most raw changes need no read index from the leader.
 func (r *Request) MayTranslate(st *fsm.State) bool {
 	isFilter := func(res *fsmpb.Resource) bool { return res.GetTypeUrl() == fsm.TypeExtension }
-	if st.FeatureLevel() >= fsm.LevelDocuments && slices.ContainsFunc(r.Upsert, isFilter) {
+	if slices.ContainsFunc(r.Upsert, isFilter) {
 		return true
 	}
 	base, _ := st.Revision(r.Tenant, r.Fleet, 0)

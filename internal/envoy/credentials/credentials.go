@@ -147,17 +147,6 @@ func ParseUsers(file []byte) (users []User, err error) {
 	return users, err
 }
 
-// IsPlainSHA reports whether all entries of an htpasswd file have a {SHA} hash and no comment.
-func IsPlainSHA(file []byte) bool {
-	for line := range strings.Lines(string(file)) {
-		name, hash, found := strings.Cut(Value([]byte(line)), ":")
-		if found && isUserName(name) && !isSHA(hash) {
-			return false
-		}
-	}
-	return true
-}
-
 func isSHA(hash string) bool {
 	encoded, found := strings.CutPrefix(hash, hashPrefix)
 	sum, err := base64.StdEncoding.DecodeString(encoded)

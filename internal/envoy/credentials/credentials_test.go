@@ -67,9 +67,6 @@ func FuzzParseUsers(f *testing.F) {
 			t.Fatalf("%q became %q, %v", users, again, err)
 		}
 		for _, u := range users {
-			if u.HasAPR1() && IsPlainSHA(file) {
-				t.Fatalf("%q was overlooked", u.Hash)
-			}
 			if !u.HasAPR1() && len(u.Hash) != len(hash) {
 				t.Fatalf("Envoy would reject the length of %q", u.Hash)
 			}

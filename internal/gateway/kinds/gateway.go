@@ -36,8 +36,7 @@ const (
 )
 
 // LabelPassThrough makes a Gateway forward repeated slashes, escaped slashes and underscores wherever
-// that is safe. `ecpctl expose` sets it. Older nodes would refuse an unknown annotation, but they
-// ignore a label, and so keep the strict defaults.
+// that is safe. `ecpctl expose` sets it.
 const LabelPassThrough = OwnPrefix + "pass-through"
 
 // ConditionHTTP3 is true in the status of a listener that also needs its port for UDP.

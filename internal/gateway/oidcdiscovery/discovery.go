@@ -37,7 +37,7 @@ type Client struct {
 	// Guard refuses loopback, link-local and metadata addresses, for callers that act on documents
 	// written by others. It also ignores HTTPS_PROXY, since a proxy would hide the address.
 	Guard bool
-	// Scopes sets NoGroupsScope in the results. Only sites need it, and older nodes reject it.
+	// Scopes sets NoGroupsScope in the results. Only sites need it.
 	Scopes bool
 	// RootCAs is nil for the system's certificate authorities.
 	RootCAs *x509.CertPool

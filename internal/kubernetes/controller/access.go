@@ -2,14 +2,12 @@ package controller
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
@@ -145,23 +143,9 @@ func (f *fleet) refuseStubs(sent []string, message string) (found bool) {
 	return found
 }
 
-// readLevel updates l.level, unless the cluster is known to support all that the controller knows.
-func (l *leader) readLevel(ctx context.Context) error {
-	if l.level.Load() >= fsm.SupportedLevel {
-		return nil
-	}
-	cluster, err := l.API.Cluster(ctx)
-	if err != nil {
-		return fmt.Errorf("read the feature level: %w", err)
-	}
-	l.level.Store(cluster.FeatureLevel)
-	return nil
-}
-
 // policyView returns a view with the policies and Ingresses of a Gateway, which may be nil. It modifies previous.
 func (f *fleet) policyView(gateway *object, previous documents) *view {
 	v := newView(f.objects)
-	v.unfinalized = f.level.Load() < fsm.LevelCanaries
 	v.findPolicies(gateway, previous)
 	f.omitUnstorable(v, previous)
 	f.findIngresses(v, gateway, previous)
@@ -176,13 +160,7 @@ func (f *fleet) omitUnstorable(v *view, previous documents) {
 		return v.policies[id] == nil || hash(v.policies[id].source) != r.source || time.Since(r.since) > retryRefusedAfter
 	})
 	for id, o := range v.policies {
-		if need := policyOf(o).level; need > max(f.level.Load(), fsm.LevelCanaries) {
-			v.omitted[id] = heldObject{o, hold{reasonNotFinalized, fmt.Sprintf(
-				"a setting of the policy needs feature level %d; upgrade the nodes, and run `ecpctl cluster finalize`", need)}}
-		} else if v.unfinalized {
-			v.omitted[id] = heldObject{o, hold{reasonNotFinalized, fmt.Sprintf(
-				"policies need feature level %d; upgrade the nodes, and run `ecpctl cluster finalize`", fsm.LevelCanaries)}}
-		} else if r, refused := f.refusedStubs[id]; refused {
+		if r, refused := f.refusedStubs[id]; refused {
 			v.omitted[id] = heldObject{o, hold{reasonRefused, r.message}}
 		}
 	}

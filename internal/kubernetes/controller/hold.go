@@ -16,7 +16,6 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
@@ -26,7 +25,6 @@ const (
 	reasonUnsupported     = "UnsupportedValue"
 	reasonRefused         = "Refused"
 	reasonFleetNotManaged = "FleetNotManaged"
-	reasonNotFinalized    = "NotFinalized"
 	reasonForbidden       = "MissingPermission"
 )
 
@@ -92,9 +90,6 @@ func parseHold(label string) heldChange {
 // edits returns the changes that replace a version in the fleet. The nodes refuse those that are
 // invalid, which are then held. An edit that may revoke access takes effect even if it is invalid.
 func (f *fleet) edits(changes []string) []string {
-	if f.level.Load() < fsm.LevelOperations {
-		return nil
-	}
 	return slices.DeleteFunc(slices.Clone(changes), func(id string) bool {
 		return f.base[id] == nil || mayRevoke(f.base[id], f.plan.postponed[id])
 	})

@@ -3,8 +3,6 @@ package controller
 import (
 	"strings"
 	"testing"
-
-	"github.com/org/envoy-control-plane/fsm"
 )
 
 func TestEditsThatMayRevokeAreNotKeptValid(t *testing.T) {
@@ -27,7 +25,6 @@ func TestEditsThatMayRevokeAreNotKeptValid(t *testing.T) {
 		{route, "name: edge", "name: edge, sectionName: internal", false},
 	} {
 		f := policyFleet(t, gateway)
-		f.level.Store(fsm.LevelOperations)
 		put(t, f.objects, strings.Replace(c.manifest, c.from, c.to, 1))
 		if kept := f.edits(f.replan().changes()); (len(kept) == 1) != c.kept {
 			t.Errorf("%q keeps %v valid", c.to, kept)

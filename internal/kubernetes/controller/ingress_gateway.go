@@ -13,7 +13,6 @@ import (
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/ingress"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
@@ -24,18 +23,12 @@ const ingressesAccepted = kinds.OwnPrefix + "IngressesAccepted"
 
 // ingressRefusal says why a Gateway, which may be nil, must not serve Ingresses, or returns nil.
 func (l *leader) ingressRefusal(gateway *object) *hold {
-	switch {
-	case gateway == nil:
+	if gateway == nil || slices.Contains(l.IngressGateways, gateway.Namespace+"/"+gateway.Name) {
 		return nil
-	case !slices.Contains(l.IngressGateways, gateway.Namespace+"/"+gateway.Name):
-		return &hold{"NotPermitted", fmt.Sprintf("the Gateway serves no Ingresses, because it would receive the private keys of other "+
-			"namespaces; an administrator must add %s/%s to the controller's --ingress-gateways (in Helm, gatewayController.ingressGateways)",
-			gateway.Namespace, gateway.Name)}
-	case l.level.Load() < fsm.LevelIngresses:
-		return &hold{reasonNotFinalized, fmt.Sprintf(
-			"Ingresses need feature level %d; upgrade the nodes, and run `ecpctl cluster finalize`", fsm.LevelIngresses)}
 	}
-	return nil
+	return &hold{"NotPermitted", fmt.Sprintf("the Gateway serves no Ingresses, because it would receive the private keys of other "+
+		"namespaces; an administrator must add %s/%s to the controller's --ingress-gateways (in Helm, gatewayController.ingressGateways)",
+		gateway.Namespace, gateway.Name)}
 }
 
 // ingressClasses returns the classes that a Gateway, which may be nil, asks for.

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 )
@@ -68,18 +67,14 @@ func TestIngressAdmission(t *testing.T) {
 	}
 }
 
-func TestIngressesNeedPermissionAndLevel(t *testing.T) {
-	for reason, refuse := range map[string]func(*fleet){
-		"NotPermitted":     func(f *fleet) { f.IngressGateways = []string{"infra/other"} },
-		reasonNotFinalized: func(f *fleet) { f.level.Store(fsm.LevelIngresses - 1) },
-	} {
-		f := policyFleet(t, edgeFor(fromAll, allowOffice+", ecp.internal/ingress-status: 'true'"), ingressAt(adminIngress, "/", ""))
-		refuse(f)
-		got := f.replan().acceptAll()
-		wantKeys(t, reason, got, edge+" "+webRoute+" Service/shop/web")
-		if annotations := annotationsOf(got[edge]); annotations != nil || f.ingressRefusal(got[edge]).reason != reason {
-			t.Errorf("%s: the Gateway has the annotations %v", reason, annotations)
-		}
+func TestIngressesNeedPermission(t *testing.T) {
+	const reason = "NotPermitted"
+	f := policyFleet(t, edgeFor(fromAll, allowOffice+", ecp.internal/ingress-status: 'true'"), ingressAt(adminIngress, "/", ""))
+	f.IngressGateways = []string{"infra/other"}
+	got := f.replan().acceptAll()
+	wantKeys(t, reason, got, edge+" "+webRoute+" Service/shop/web")
+	if annotations := annotationsOf(got[edge]); annotations != nil || f.ingressRefusal(got[edge]).reason != reason {
+		t.Errorf("the Gateway has the annotations %v", annotations)
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/wait"
@@ -40,8 +39,6 @@ type leader struct {
 	podQueue                             *queue   // of names of fleets
 	proxyStates                          sync.Map // from the ID of a Gateway to its *proxyState
 	ingressStates                        sync.Map // from the ID of an Ingress to its *ingressState
-	// level is the feature level of the nodes, as of the last audit.
-	level atomic.Uint32
 
 	mu     sync.RWMutex
 	fleets map[string]*fleet
@@ -280,9 +277,6 @@ func (l *leader) collectGarbage() {
 
 // audit reads the tenant, and queues everything that may differ from the cluster.
 func (l *leader) audit(ctx context.Context) error {
-	if err := l.readLevel(ctx); err != nil {
-		return err
-	}
 	l.warnIfUnwatched()
 	foreign := map[string]bool{}
 	for remote, err := range l.API.Fleets(ctx) {

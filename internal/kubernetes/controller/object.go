@@ -177,7 +177,7 @@ func fromGatewayAPI(kind string, u *unstructured.Unstructured) *object {
 	maps.DeleteFunc(settings, func(key, _ string) bool {
 		return !strings.HasPrefix(key, kinds.OwnPrefix) && (!hasDefaults || !ingress.IsSetting(key))
 	})
-	// These are only for the controller, and older nodes refuse them.
+	// These are only for the controller.
 	for _, key := range []string{kinds.AnnotationProxies, kinds.AnnotationSiteCheck, kinds.AnnotationIngressStatus, kinds.AnnotationIgnore} {
 		if value, set := settings[key]; set {
 			metav1.SetMetaDataAnnotation(&o.ObjectMeta, key, strings.TrimSpace(value))

@@ -25,8 +25,6 @@ type policy struct {
 	access bool
 	// settings has only [policyapi.AnnotationSettings], or is nil.
 	settings fields
-	// level is the feature level that the policy needs.
-	level uint32
 	// invalid is the message of a stub.
 	invalid string
 	// issuer is set if the policy needs OIDC discovery.
@@ -51,7 +49,6 @@ func readPolicy(o *object, spec fields) *policy {
 	if value, set := doc.Metadata.Annotations[policyapi.AnnotationSettings]; set {
 		p.settings = fields{policyapi.AnnotationSettings: value}
 	}
-	p.level = policyapi.RequiredLevel(o.document)
 	tls, _ := spec["tls"].(fields)
 	p.access = o.kind == policyapi.KindSecurityPolicy || p.invalid != "" || p.settings != nil ||
 		spec["clientIPDetection"] != nil || tls["clientValidation"] != nil

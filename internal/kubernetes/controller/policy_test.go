@@ -13,7 +13,6 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 )
 
 const (
@@ -32,7 +31,6 @@ func policyFleet(t *testing.T, manifests ...string) *fleet {
 	f.credentials = &mirror[storedCredentials]{entries: map[string]*mirrored[storedCredentials]{}}
 	f.secrets = &mirror[storedSecret]{entries: map[string]*mirrored[storedSecret]{}}
 	f.IngressGateways = []string{"infra/edge"}
-	f.level.Store(fsm.SupportedLevel)
 	f.base = f.replan().acceptAll()
 	return f
 }
@@ -137,19 +135,15 @@ func TestPolicyCoversARenamedRuleUntilItIsGone(t *testing.T) {
 }
 
 func TestRoutesAreClosedIfNoStubCanBeStored(t *testing.T) {
-	for name, refuse := range map[string]func(f *fleet){
-		"old feature level": func(f *fleet) { f.level.Store(fsm.LevelCanaries - 1) },
-		"refused stub":      func(f *fleet) { f.replan(); f.refuseStubs([]string{"SecurityPolicy/infra/all"}, "over quota") },
-	} {
-		f := policyFleet(t)
-		put(t, f.objects, "SecurityPolicy/infra/all spec: {targetRef: {kind: Gateway, name: edge}}")
-		refuse(f)
-		p := f.replan()
-		wantKeys(t, name, p.documents, "Gateway/infra/edge "+webRoute)
-		wantKeys(t, name, p.view.omitted, webRoute+" SecurityPolicy/infra/all")
-		if !bytes.Contains(p.documents[webRoute].document, []byte(closedGroup)) || !p.urgent || len(p.postponed) > 0 {
-			t.Errorf("%s: got %s and the changes %v", name, p.documents[webRoute].document, p.changes())
-		}
+	f := policyFleet(t)
+	put(t, f.objects, "SecurityPolicy/infra/all spec: {targetRef: {kind: Gateway, name: edge}}")
+	f.replan()
+	f.refuseStubs([]string{"SecurityPolicy/infra/all"}, "over quota")
+	p := f.replan()
+	wantKeys(t, "documents", p.documents, "Gateway/infra/edge "+webRoute)
+	wantKeys(t, "omitted", p.view.omitted, webRoute+" SecurityPolicy/infra/all")
+	if !bytes.Contains(p.documents[webRoute].document, []byte(closedGroup)) || !p.urgent || len(p.postponed) > 0 {
+		t.Errorf("got %s and the changes %v", p.documents[webRoute].document, p.changes())
 	}
 }
 

@@ -52,8 +52,6 @@ type view struct {
 	providers map[string]discovered
 	// unlisted has the kinds of Envoy Gateway that the cache did not have when the view was created.
 	unlisted []string
-	// unfinalized means that the nodes cannot store those kinds.
-	unfinalized bool
 }
 
 func newView(all objects) *view {
@@ -76,7 +74,7 @@ func (v *view) get(id string) *object {
 		if o = v.objects.get(id); typed[*content](o) != nil && o.kind == kindConfigMap {
 			o = v.readContent(o)
 		}
-		if o != nil && (o.document == nil || v.unfinalized && resources[o.kind].Group == kinds.EnvoyGatewayGroup) {
+		if o != nil && o.document == nil {
 			o = nil
 		}
 		v.seen[id] = o

@@ -11,7 +11,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
@@ -31,7 +30,7 @@ type siteCheck struct {
 // setSiteCheck gives the fleet the mode in the annotation of its Gateway, which may be nil. The default
 // only reports, because Kubernetes applies routes and Deployments in any order.
 func (f *fleet) setSiteCheck(ctx context.Context, remote *wire.Fleet, gateway *object) error {
-	if gateway == nil || f.level.Load() < fsm.LevelSites {
+	if gateway == nil {
 		return nil
 	}
 	value := cmp.Or(gateway.Annotations[kinds.AnnotationSiteCheck], wire.SiteCheckReport)
