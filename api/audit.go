@@ -15,11 +15,6 @@ import (
 // Whatever changes the cluster, or hands out its whole state, is recorded with its caller. A write
 // through Raft is recorded by its events. This file records the other actions, and denied requests.
 
-// actionRecorder is the optional method of an [Archive] that stores administrative actions.
-type actionRecorder interface {
-	RecordAction(e wire.AuditEntry)
-}
-
 // auditEntry describes a request and its caller.
 func auditEntry(c *rest.Call, outcome, detail string) wire.AuditEntry {
 	return wire.AuditEntry{
@@ -43,8 +38,8 @@ func (s *Server) recordAction(c *rest.Call, err error) {
 	}
 	s.log.Info("administrative action", "operation", e.What, "by", e.By, "credential", e.Credential,
 		"address", e.Address, "request_id", e.RequestID, "detail", e.Detail)
-	if archive, ok := s.deps.Archive.(actionRecorder); ok {
-		archive.RecordAction(e)
+	if s.deps.Archive != nil {
+		s.deps.Archive.RecordAction(e)
 	}
 }
 

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"log/slog"
 
 	"github.com/golang-jwt/jwt/v5"
@@ -16,11 +15,6 @@ type Signed struct {
 	// Secrets verify HS256 tokens. A token may be signed with any of them. The first one signs the
 	// session tokens of single sign-on.
 	Secrets [][]byte
-	// Keys returns an identity provider's public key for a token. Such tokens are checked against
-	// Issuer and Audience, unless Provider sets its own. Keys is ignored if Provider.Keys is set.
-	//
-	// Deprecated: Use Provider, which has its own issuer and audience.
-	Keys jwt.Keyfunc
 	// Issuer and Audience must match the claims of an HS256 token. An empty value is not checked.
 	Issuer, Audience string
 	Provider         Provider
@@ -65,9 +59,6 @@ type ClaimNames struct {
 // token, every caller is an anonymous administrator.
 func newAuthenticator(signed Signed, loginKeys jwt.Keyfunc, state func() *fsm.State, log *slog.Logger) (Authenticator, error) {
 	p := signed.Provider
-	if p.Keys == nil && signed.Keys != nil {
-		p.Keys, p.Issuer, p.Audience = signed.Keys, cmp.Or(p.Issuer, signed.Issuer), cmp.Or(p.Audience, signed.Audience)
-	}
 	if len(signed.Secrets) == 0 && p.Keys == nil && loginKeys == nil {
 		return anonymous{}, nil
 	}

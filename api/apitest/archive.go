@@ -106,6 +106,9 @@ func (FakeArchive) Revision(_ context.Context, _, _ string, n uint64) (*fsm.Revi
 // Refused stores nothing.
 func (FakeArchive) Refused(wire.AuditEntry) {}
 
+// RecordAction stores nothing.
+func (FakeArchive) RecordAction(wire.AuditEntry) {}
+
 // Audit has one write and one refusal.
 func (FakeArchive) Audit(_ context.Context, q wire.AuditQuery) (*wire.Audit, error) {
 	at := time.Date(2026, 11, 1, 0, 0, 0, 0, time.UTC)

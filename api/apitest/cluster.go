@@ -53,6 +53,12 @@ func (c *Cluster) Propose(_ context.Context, command *fsmpb.Command) (*fsmpb.Res
 // ReadIndex is that of the newest state.
 func (c *Cluster) ReadIndex(context.Context) (uint64, error) { return c.State().Index(), nil }
 
+// AccessIndex equals ReadIndex.
+func (c *Cluster) AccessIndex(ctx context.Context) (uint64, error) { return c.ReadIndex(ctx) }
+
+// Starting reports that the node has started.
+func (*Cluster) Starting() (time.Duration, bool) { return 0, false }
+
 // WaitApplied waits for an index.
 func (c *Cluster) WaitApplied(ctx context.Context, index uint64) (*fsm.State, error) {
 	for c.State().Index() < index {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 )
@@ -101,7 +102,7 @@ func TestEveryWriteAndDownloadIsAuditedOrExempt(t *testing.T) {
 		listed = append(listed, strings.Fields(operations)...)
 	}
 	for _, route := range routeTable() {
-		mayDownload := route.Kind == api.KindLong || route.Scope == api.ScopeCluster
+		mayDownload := route.Kind == rest.KindLong || route.Scope == rest.ScopeCluster
 		if route.Method == http.MethodGet && !mayDownload {
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/org/envoy-control-plane/api"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -132,7 +133,7 @@ func TestPermissions(t *testing.T) {
 				header = mint(t, "ann", "*", role)
 			}
 			query := ""
-			if route.Kind == api.KindStream {
+			if route.Kind == rest.KindStream {
 				query = "?follow=false"
 			}
 			got := r.send(route.Method, path.Replace(route.Pattern)+query, "", "Authorization", header)

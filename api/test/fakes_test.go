@@ -162,6 +162,10 @@ func (n *node) ReadIndex(context.Context) (uint64, error) {
 	return n.ledger.state().Index(), n.readErr
 }
 
+func (n *node) AccessIndex(ctx context.Context) (uint64, error) { return n.ReadIndex(ctx) }
+
+func (n *node) Starting() (time.Duration, bool) { return 0, false }
+
 func (n *node) WaitApplied(ctx context.Context, index uint64) (*fsm.State, error) {
 	n.mu.Lock()
 	if !n.stuck {

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/org/envoy-control-plane/api"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/test/checker"
 	"github.com/org/envoy-control-plane/internal/test/testkit"
@@ -25,7 +26,7 @@ import (
 var readDocument = sync.OnceValues(func() (*checker.Checker, error) { return checker.New(context.Background()) })
 
 // routeTable returns the routes, which are the same for every server.
-var routeTable = sync.OnceValue(func() []api.Route {
+var routeTable = sync.OnceValue(func() []rest.Route {
 	server, err := api.New(api.Config{}, api.Deps{Log: slog.New(slog.DiscardHandler), Cluster: newNode(newLedger())})
 	if err != nil {
 		panic(err)

@@ -94,39 +94,3 @@ func TestTokensOfProviders(t *testing.T) {
 		})
 	}
 }
-
-// TestDeprecatedSignedKeys checks that Signed.Keys alone enables authentication, with the issuer and
-// audience of Signed, and that Provider.Keys takes precedence.
-func TestDeprecatedSignedKeys(t *testing.T) {
-	t.Parallel()
-	newKey := func() (*ecdsa.PrivateKey, jwt.Keyfunc) {
-		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return key, func(*jwt.Token) (any, error) { return key.Public(), nil }
-	}
-	token := func(key *ecdsa.PrivateKey, issuer, audience string) string {
-		return sign(t, jwt.SigningMethodES256, api.Claims{Role: "admin", RegisteredClaims: jwt.RegisteredClaims{
-			Subject: "ann", Issuer: issuer, Audience: jwt.ClaimStrings{audience},
-			ExpiresAt: jwt.NewNumericDate(time.Now().Add(time.Hour)),
-		}}, key)
-	}
-	const path, issuer, audience = "/api/v1/tenants", "https://id.example", "ecp"
-	oldKey, oldKeys := newKey()
-	providerKey, providerKeys := newKey()
-	signed := api.Signed{Keys: oldKeys, Issuer: issuer, Audience: audience} //nolint:staticcheck // the deprecated field must keep working
-	configure := func(_ *rig, c *api.Config, _ *api.Deps) { c.Signed = signed }
-
-	r := newRig(t, configure)
-	r.get(path, "Authorization", token(oldKey, issuer, audience)).is(200)
-	r.get(path).refused(wire.CodeUnauthenticated)
-	r.get(path, "Authorization", token(providerKey, issuer, audience)).refused(wire.CodeUnauthenticated)
-	r.get(path, "Authorization", token(oldKey, "https://other.example", audience)).refused(wire.CodeUnauthenticated)
-	r.get(path, "Authorization", token(oldKey, issuer, "other")).refused(wire.CodeUnauthenticated)
-
-	signed.Provider.Keys = providerKeys
-	r = newRig(t, configure)
-	r.get(path, "Authorization", token(providerKey, issuer, audience)).is(200)
-	r.get(path, "Authorization", token(oldKey, issuer, audience)).refused(wire.CodeUnauthenticated)
-}

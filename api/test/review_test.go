@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/org/envoy-control-plane/api"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
@@ -280,9 +280,9 @@ func (w harmfulWrite) sender(t *testing.T, h harm) func(query string, header ...
 	}
 }
 
-func (w harmfulWrite) route() api.Route {
+func (w harmfulWrite) route() rest.Route {
 	routes := routeTable()
-	return routes[slices.IndexFunc(routes, func(r api.Route) bool { return r.Operation == w.operation })]
+	return routes[slices.IndexFunc(routes, func(r rest.Route) bool { return r.Operation == w.operation })]
 }
 
 func TestHarmsByOperations(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/apitest"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -61,6 +62,8 @@ func (f *follower) ReadIndex(ctx context.Context) (uint64, error) {
 	f.confirmations.Add(1)
 	return f.node.ReadIndex(ctx)
 }
+
+func (f *follower) AccessIndex(ctx context.Context) (uint64, error) { return f.ReadIndex(ctx) }
 
 // Propose catches up first, as after the leader has turned the command back.
 func (f *follower) Propose(ctx context.Context, c *fsmpb.Command) (*fsmpb.Result, error) {
@@ -131,14 +134,14 @@ func (r accessRig) revokeElsewhere() {
 }
 
 // sendSample sends a request that the route's handler does not reject for its form.
-func (r accessRig) sendSample(route api.Route) *reply {
+func (r accessRig) sendSample(route rest.Route) *reply {
 	r.t.Helper()
 	parameters := strings.NewReplacer("{tenant}", "default", "{fleet}", "edge", "{revision}", "1", "{type}", "cluster",
 		"{node}", "n2", "{fingerprint}", strings.Repeat("a", 64), "{host}", "shop.example.com", "{profile}", "heap",
 		"{id}", "HTTPRoute%2Fdefault%2Fshop", "{", "", "}", "")
 	path := parameters.Replace(route.Pattern)
 	switch {
-	case route.Kind == api.KindStream:
+	case route.Kind == rest.KindStream:
 		return r.get(path + "?follow=false")
 	case route.Operation == "putSource": // only a dry run contacts the registry
 		path += "?dry_run=true"
@@ -167,10 +170,10 @@ var sampleBodies = map[string]string{
 }
 
 // forEachGuardedRoute runs a test for each route that requires a token.
-func forEachGuardedRoute(t *testing.T, test func(t *testing.T, r accessRig, route api.Route)) {
+func forEachGuardedRoute(t *testing.T, test func(t *testing.T, r accessRig, route rest.Route)) {
 	t.Helper()
 	for _, route := range routeTable() {
-		if route.Scope == api.ScopeOpen {
+		if route.Scope == rest.ScopeOpen {
 			continue
 		}
 		t.Run(route.Operation, func(t *testing.T) {
@@ -182,7 +185,7 @@ func forEachGuardedRoute(t *testing.T, test func(t *testing.T, r accessRig, rout
 // A new route that fails here needs a sample body, or must call rest.Node.ConfirmCaller.
 func TestNoRouteActsForARevokedToken(t *testing.T) {
 	t.Parallel()
-	forEachGuardedRoute(t, func(t *testing.T, r accessRig, route api.Route) {
+	forEachGuardedRoute(t, func(t *testing.T, r accessRig, route rest.Route) {
 		r.revokeElsewhere()
 		got := r.sendSample(route)
 		isRead := route.Method == http.MethodGet || route.Operation == "explainRequest"
@@ -197,12 +200,12 @@ func TestNoRouteActsForARevokedToken(t *testing.T) {
 
 func TestNoRouteRespondsFromAStateWithTheRevocation(t *testing.T) {
 	t.Parallel()
-	forEachGuardedRoute(t, func(_ *testing.T, r accessRig, route api.Route) {
+	forEachGuardedRoute(t, func(_ *testing.T, r accessRig, route rest.Route) {
 		reads := r.readsToAuthenticate()
 		r.revokeElsewhere()
 		r.follower.catchesUpAt.Store(r.follower.reads.Load() + reads)
 		got := r.sendSample(route)
-		if route.Kind == api.KindStream && strings.Contains(string(got.raw), string(wire.CodeUnauthenticated)) {
+		if route.Kind == rest.KindStream && strings.Contains(string(got.raw), string(wire.CodeUnauthenticated)) {
 			return // it ends before its first event
 		}
 		got.refused(wire.CodeUnauthenticated)
@@ -218,7 +221,7 @@ func (r accessRig) readsToAuthenticate() int32 {
 
 func TestStartingNodeChecksNoToken(t *testing.T) {
 	t.Parallel()
-	forEachGuardedRoute(t, func(t *testing.T, r accessRig, route api.Route) {
+	forEachGuardedRoute(t, func(t *testing.T, r accessRig, route rest.Route) {
 		r.follower.isStarting.Store(true)
 		got := r.sendSample(route)
 		detail := got.refused(wire.CodeUnavailable).Detail

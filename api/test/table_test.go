@@ -17,7 +17,7 @@ import (
 
 	"github.com/getkin/kin-openapi/openapi3"
 
-	"github.com/org/envoy-control-plane/api"
+	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/openapi"
 	"github.com/org/envoy-control-plane/api/wire"
 )
@@ -38,7 +38,7 @@ func TestTableAndDocumentAgree(t *testing.T) {
 	var table, doc []string
 	for _, r := range routeTable() {
 		query := slices.Sorted(slices.Values(r.Query))
-		table = append(table, row(r.Method, r.Pattern, r.Operation, query, r.Scope == api.ScopeOpen))
+		table = append(table, row(r.Method, r.Pattern, r.Operation, query, r.Scope == rest.ScopeOpen))
 	}
 	for path, item := range document(t).Paths.Map() {
 		for method, op := range item.Operations() {

@@ -103,19 +103,9 @@ func (n *Node) ConfirmCaller(c *Call, quorum Quorum) error {
 	return c.CheckCaller()
 }
 
-// accessIndexer is the optional method of a [Cluster] that spares a lagging node the wait for entries
-// that do not change access.
-type accessIndexer interface {
-	AccessIndex(ctx context.Context) (uint64, error)
-}
-
 // ConfirmAccess waits until this node has every change of access that was acknowledged before the call.
 func (n *Node) ConfirmAccess(ctx context.Context, quorum Quorum) error {
-	askLeader := n.Cluster.ReadIndex
-	if cluster, ok := n.Cluster.(accessIndexer); ok {
-		askLeader = cluster.AccessIndex
-	}
-	index, err := askLeader(ctx)
+	index, err := n.Cluster.AccessIndex(ctx)
 	if err != nil {
 		if quorum == QuorumOptional {
 			return nil

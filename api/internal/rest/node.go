@@ -27,6 +27,7 @@ type Cluster interface {
 	State() *fsm.State
 	Propose(ctx context.Context, c *fsmpb.Command) (*fsmpb.Result, error)
 	ReadIndex(ctx context.Context) (uint64, error)
+	AccessIndex(ctx context.Context) (uint64, error)
 	WaitApplied(ctx context.Context, index uint64) (*fsm.State, error)
 	Gather(ctx context.Context, q *fsmpb.Query) ([]*fsmpb.Answer, map[string]error)
 	Report(ctx context.Context) (*fsmpb.ClusterReport, error)

@@ -66,6 +66,9 @@ func (c emptyCluster) State() *fsm.State                         { return c.stat
 func (c emptyCluster) Removed() string                           { return "" }
 func (c emptyCluster) ReadIndex(context.Context) (uint64, error) { return c.state.Index(), nil }
 
+func (c emptyCluster) AccessIndex(ctx context.Context) (uint64, error) { return c.ReadIndex(ctx) }
+func (c emptyCluster) Starting() (time.Duration, bool)                 { return 0, false }
+
 func (c emptyCluster) WaitApplied(context.Context, uint64) (*fsm.State, error) { return c.state, nil }
 
 func (c emptyCluster) Propose(context.Context, *fsmpb.Command) (*fsmpb.Result, error) {
