@@ -35,7 +35,7 @@ func TestEpoch(t *testing.T) {
 		if got := gone.header.Get(wire.HeaderEpoch); got != now {
 			t.Errorf("%s: the refusal is of epoch %q", query, got)
 		}
-		if text := string(gone.raw); !strings.Contains(text, "e1") || !strings.Contains(text, now) {
+		if text := string(gone.raw); !strings.Contains(text, `\"e1\"`) || !strings.Contains(text, now) {
 			t.Errorf("%s: %s does not name both epochs", query, text)
 		}
 	}

@@ -54,7 +54,7 @@ func TestInCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	found := registrytest.Follow(t, func(registry.Target) (registry.Registry, error) { return opened, nil }, spec, nil)
-	if err := <-found.Failures; !strings.Contains(err.Error(), "401") {
+	if err := <-found.Failures; !strings.Contains(err.Error(), "401 Unauthorized") {
 		t.Errorf("an expired token gets %v", err)
 	}
 	rotate(server.Token)

@@ -82,7 +82,7 @@ func TestRotationWithOverlappingBundles(t *testing.T) {
 	if ca, err := replace("nodes.crt", read(next, "nodes.crt"), read(dir, "nodes.crt"), oldKey); !ca.Equal(old) || err != nil {
 		t.Errorf("a CA signs before its key is installed: %v", err)
 	}
-	if bundle := string(cas.Current().NodeBundle); strings.Count(bundle, "BEGIN CERTIFICATE") != 2 || strings.Contains(bundle, "KEY") {
+	if bundle := string(cas.Current().NodeBundle); strings.Count(bundle, "BEGIN CERTIFICATE") != 2 || strings.Contains(bundle, "KEY-----") {
 		t.Errorf("the bundle is %s", bundle)
 	}
 	if ca, err := replace("nodes.key", read(next, "nodes.key")); ca.Equal(old) || err != nil {

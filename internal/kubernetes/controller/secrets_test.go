@@ -36,7 +36,7 @@ func TestCorruptPEMBlocksNeverReachEnvoy(t *testing.T) {
 	if err := errors.Join(cleanErr, untidyErr); err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(clean.secret, untidy.secret) || bytes.Count(clean.secret, []byte("BEGIN")) != 3 {
+	if !bytes.Equal(clean.secret, untidy.secret) || bytes.Count(clean.secret, []byte("-----BEGIN ")) != 3 {
 		t.Errorf("want two certificates and a key in both:\n%s\n%s", clean.secret, untidy.secret)
 	}
 }

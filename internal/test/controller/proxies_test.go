@@ -349,7 +349,7 @@ func TestApplyWithVersionOneOnlyCreates(t *testing.T) {
 		path, apiVersion, _, _ := s.locate(kind + "/raced")
 		_, err := s.kube.Do(t.Context(), http.MethodPatch, path+"?fieldManager=other&force=true", "application/apply-patch+yaml",
 			fmt.Sprintf("{apiVersion: %s, kind: %s, metadata: {name: raced, resourceVersion: '1', labels: {a: b}}}", apiVersion, kind))
-		if err == nil || !strings.Contains(err.Error(), "409") {
+		if err == nil || !strings.Contains(err.Error(), "409 Conflict") {
 			t.Errorf("%s: want a conflict, got %v", kind, err)
 		}
 	}

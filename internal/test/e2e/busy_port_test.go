@@ -46,7 +46,7 @@ func TestABusyPortBlocksNoOtherSite(t *testing.T) {
 	expose("a.sites.test", "--allow", "192.0.2.0/24", "--wait")
 	testkit.Until(t, "the allow list", func() bool {
 		err := visitHTTPS(ports[1], "a.sites.test", "blue")
-		return err != nil && strings.Contains(err.Error(), "403")
+		return err != nil && strings.Contains(err.Error(), "403 Forbidden")
 	})
 	if !isRejected() {
 		t.Error("the changes hide the rejection")

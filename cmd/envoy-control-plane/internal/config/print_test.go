@@ -95,7 +95,9 @@ func TestPrintedSettingsHaveNoSecrets(t *testing.T) {
 		"postgres://ecp:12/hidden@db/ecp":                        "set", // the slash ends the host
 		"postgres://ecp:12?hidden@db/ecp":                        "set",
 	} {
-		found, stderr := printConfig(t, 0, "--bind", "127.0.0.1", "--database-url", url, "--jwks-url", "https://u:hidden@idp/keys?appid=1&client_secret=hidden")
+		// The default node ID is the hostname, which may contain any text.
+		found, stderr := printConfig(t, 0, "--bind", "127.0.0.1", "--node-id", "n1", "--database-url", url,
+			"--jwks-url", "https://u:hidden@idp/keys?appid=1&client_secret=hidden")
 		if got := found["database-url"].Value; got != want || found["database-read-url"].Value != want {
 			t.Errorf("%s is printed as %s, want %s", url, got, want)
 		}
