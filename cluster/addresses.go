@@ -5,6 +5,8 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
 // addressFile has the last known gossip address of each other member, by server ID. Raft keeps the
@@ -46,7 +48,7 @@ func (n *Node) rememberAddresses() {
 	}
 	n.addresses.Store(&next)
 	raw, _ := json.Marshal(next) // strings always encode
-	if err := writeFile(n.cfg.DataDir, addressFile, raw); err != nil {
+	if err := atomicfile.Write(filepath.Join(n.cfg.DataDir, addressFile), raw, 0o600); err != nil {
 		n.log.Warn("cannot save the addresses of the other nodes", "error", err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
 	"github.com/org/envoy-control-plane/cluster/internal/placement"
 	"github.com/org/envoy-control-plane/cluster/store"
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
 // identityFile is in the data directory.
@@ -144,29 +145,9 @@ func (i *identity) update(change func(*clusterpb.Identity) error) error {
 	if err != nil {
 		return fmt.Errorf("write identity: %w", err)
 	}
-	if err := writeFile(i.dir, identityFile, append(body, '\n')); err != nil {
+	if err := atomicfile.Write(filepath.Join(i.dir, identityFile), append(body, '\n'), 0o600); err != nil {
 		return fmt.Errorf("write identity: %w", err)
 	}
 	i.id = next
 	return nil
-}
-
-// writeFile replaces a file. After a crash there is the old one or the new one.
-func writeFile(dir, name string, body []byte) error {
-	f, err := os.CreateTemp(dir, name+".*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	defer f.Close()
-	if _, err := f.Write(body); err != nil {
-		return err
-	}
-	if err := f.Sync(); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), filepath.Join(dir, name)); err != nil {
-		return err
-	}
-	return store.SyncDir(dir)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
@@ -84,7 +85,9 @@ func TestIdleLeaderLosesItsFiles(t *testing.T) {
 
 func TestNodeLosesItsIdentity(t *testing.T) {
 	replaceWith := func(content string) func(string) error {
-		return func(dir string) error { return writeFile(dir, identityFile, []byte(content)) }
+		return func(dir string) error {
+			return atomicfile.Write(filepath.Join(dir, identityFile), []byte(content), 0o600)
+		}
 	}
 	for name, lose := range map[string]func(dir string) error{
 		"deleted":             func(dir string) error { return os.Remove(filepath.Join(dir, identityFile)) },

@@ -13,6 +13,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cluster/clusterpb"
 	"github.com/org/envoy-control-plane/cluster/store"
+	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
 
 // recordsFile, in the data directory, has what the node knows about recoveries. It is separate from
@@ -43,7 +44,7 @@ func readRecoveryRecords(dir string) (*clusterpb.RecoveryRecords, error) {
 func writeRecoveryRecords(dir string, records *clusterpb.RecoveryRecords) error {
 	body, err := protojson.MarshalOptions{Multiline: true}.Marshal(records)
 	if err == nil {
-		err = writeFile(dir, recordsFile, append(body, '\n'))
+		err = atomicfile.Write(filepath.Join(dir, recordsFile), append(body, '\n'), 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("write the recovery records: %w", err)
