@@ -29,6 +29,30 @@ test("a diff contains both texts, and marks as few lines as possible", () => {
   fc.assert(property, { seed: 1, numRuns: 2000 });
 });
 
+/** Returns the YAML of some endpoints. `changed` selects those that get another port. */
+function endpoints(length: number, changed = (_: number) => false): string[] {
+  return Array.from({ length }, (_, i) => [
+    "  - endpoint:",
+    "      address:",
+    "        socket_address:",
+    `          address: 10.0.${i >> 8}.${i & 255}`,
+    `          port_value: ${changed(i) ? 9090 : 8080}`,
+  ]).flat();
+}
+
+const countMarked = (lines: Line[]) => lines.filter((line) => line.sign !== " ").length;
+
+test("distant changes mark only their lines", () => {
+  const after = endpoints(420, (i) => i === 0 || i === 419);
+  assert.equal(countMarked(compare(endpoints(420), after)), 4);
+});
+
+test("a large insertion marks only its lines", () => {
+  const after = endpoints(10_000);
+  const before = [...after.slice(0, 500), ...after.slice(-500)];
+  assert.equal(countMarked(compare(before, after)), after.length - before.length);
+});
+
 const long = Array.from({ length: 200_000 }, (_, i) => `line ${i}`);
 
 test("one changed line of a long text stays one line", () => {
