@@ -2,15 +2,21 @@ package change
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sergi/go-diff/diffmatchpatch"
 )
 
 const (
 	// contextLines is how many unchanged lines are shown around a difference.
 	contextLines = 3
-	// maxCells bounds the table that compareMiddle makes. Longer texts are shown as
-	// replaced.
-	maxCells = 4 << 20
+	// diffTimeout limits the search for common lines. The rest is shown as replaced.
+	diffTimeout = time.Second
+	// maxDiffLines is below the number of code points, because the library needs one for each line.
+	maxDiffLines = 1_000_000
 )
 
 // edit is a line of a comparison; op is ' ' (kept), '-' (removed) or '+' (added).
@@ -19,8 +25,7 @@ type edit struct {
 	text string
 }
 
-// unified returns the differences like diff -u. The common diff libraries produce different edits
-// for the same input, which would change the output that scripts compare.
+// unified returns the differences like diff -u.
 func unified(before, after []string) []string {
 	edits := compare(before, after)
 	near := make([]bool, len(edits))
@@ -73,7 +78,7 @@ func (r hunkRange) String() string {
 	return fmt.Sprintf("%d,%d", r.skipped+1, r.lines)
 }
 
-// compare returns a shortest list of edits from one text to the other.
+// compare returns a shortest list of edits from one text to the other, if it finds one in time.
 func compare(before, after []string) []edit {
 	head := 0
 	for head < min(len(before), len(after)) && before[head] == after[head] {
@@ -83,62 +88,43 @@ func compare(before, after []string) []edit {
 	for tail < min(len(before), len(after))-head && before[len(before)-1-tail] == after[len(after)-1-tail] {
 		tail++
 	}
-	edits := keep(nil, before[:head])
-	edits = append(edits, compareMiddle(before[head:len(before)-tail], after[head:len(after)-tail])...)
-	return keep(edits, before[len(before)-tail:])
+	middle := compareMiddle(before[head:len(before)-tail], after[head:len(after)-tail])
+	return slices.Concat(mark(' ', before[:head]), middle, mark(' ', before[len(before)-tail:]))
 }
 
-func keep(edits []edit, lines []string) []edit {
-	for _, l := range lines {
-		edits = append(edits, edit{' ', l})
+func mark(op byte, lines []string) []edit {
+	edits := make([]edit, len(lines))
+	for i, line := range lines {
+		edits[i] = edit{op, line}
 	}
 	return edits
 }
 
-// compareMiddle keeps a longest common subsequence.
-func compareMiddle(a, b []string) []edit {
+// compareMiddle compares texts that differ in both their first and their last lines.
+func compareMiddle(before, after []string) []edit {
+	// The library panics on both.
+	isTrivial := len(before)*len(after) <= 1
+	isTooLong := len(before)+len(after) > maxDiffLines
+	if isTrivial || isTooLong {
+		return slices.Concat(mark('-', before), mark('+', after))
+	}
+	// DiffMain can be limited only with DiffTimeout, which also enables a heuristic that marks
+	// unchanged lines. DiffBisect takes a deadline instead.
+	differ := diffmatchpatch.New()
+	differ.DiffTimeout = 0
+	a, b, lines := differ.DiffLinesToChars(strings.Join(before, "\n")+"\n", strings.Join(after, "\n")+"\n")
+	diffs := differ.DiffCleanupMerge(differ.DiffBisect(a, b, time.Now().Add(diffTimeout)))
 	var edits []edit
-	i, j := 0, 0
-	if len(a)*len(b) <= maxCells {
-		common := commonLengths(a, b)
-		for i < len(a) && j < len(b) {
-			switch {
-			case a[i] == b[j]:
-				edits = append(edits, edit{' ', a[i]})
-				i, j = i+1, j+1
-			case common[i+1][j] >= common[i][j+1]:
-				edits = append(edits, edit{'-', a[i]})
-				i++
-			default:
-				edits = append(edits, edit{'+', b[j]})
-				j++
-			}
+	for _, d := range differ.DiffCharsToLines(diffs, lines) {
+		for line := range strings.Lines(d.Text) {
+			edits = append(edits, edit{editOps[d.Type], strings.TrimSuffix(line, "\n")})
 		}
-	}
-	for ; i < len(a); i++ {
-		edits = append(edits, edit{'-', a[i]})
-	}
-	for ; j < len(b); j++ {
-		edits = append(edits, edit{'+', b[j]})
 	}
 	return edits
 }
 
-// commonLengths[i][j] is the length of the longest common subsequence of a[i:]
-// and b[j:].
-func commonLengths(a, b []string) [][]int32 {
-	lengths := make([][]int32, len(a)+1)
-	for i := range lengths {
-		lengths[i] = make([]int32, len(b)+1)
-	}
-	for i := len(a) - 1; i >= 0; i-- {
-		for j := len(b) - 1; j >= 0; j-- {
-			if a[i] == b[j] {
-				lengths[i][j] = lengths[i+1][j+1] + 1
-			} else {
-				lengths[i][j] = max(lengths[i+1][j], lengths[i][j+1])
-			}
-		}
-	}
-	return lengths
+var editOps = map[diffmatchpatch.Operation]byte{
+	diffmatchpatch.DiffEqual:  ' ',
+	diffmatchpatch.DiffDelete: '-',
+	diffmatchpatch.DiffInsert: '+',
 }

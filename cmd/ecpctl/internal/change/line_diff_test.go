@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"unicode"
 )
 
 // TestCompareKeepsBothTexts checks that the kept and removed lines are the first
@@ -107,5 +109,63 @@ func TestHunkHeaders(t *testing.T) {
 		if got := strings.Join(slices.DeleteFunc(lines, func(l string) bool { return l[0] != '@' }), ""); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
 		}
+	}
+}
+
+// endpointLines returns the YAML of n endpoints. changed selects those that get another port.
+func endpointLines(n int, changed func(i int) bool) (lines []string) {
+	for i := range n {
+		port := 8080
+		if changed(i) {
+			port = 9090
+		}
+		lines = append(lines,
+			"  - endpoint:",
+			"      address:",
+			"        socket_address:",
+			fmt.Sprintf("          address: 10.0.%d.%d", i/256, i%256),
+			fmt.Sprintf("          port_value: %d", port),
+		)
+	}
+	return lines
+}
+
+func noEndpoint(int) bool { return false }
+
+func countMarked(edits []edit) (marked int) {
+	for _, e := range edits {
+		if e.op != ' ' {
+			marked++
+		}
+	}
+	return marked
+}
+
+func TestDistantChangesMarkOnlyTheirLines(t *testing.T) {
+	t.Parallel()
+	before := endpointLines(420, noEndpoint)
+	after := endpointLines(420, func(i int) bool { return i == 0 || i == 419 })
+	if marked := countMarked(compare(before, after)); marked != 4 {
+		t.Errorf("%d lines are marked, want 4", marked)
+	}
+}
+
+func TestLargeInsertionMarksOnlyItsLines(t *testing.T) {
+	t.Parallel()
+	after := endpointLines(10_000, noEndpoint)
+	before := slices.Concat(after[:500], after[len(after)-500:])
+	if marked, want := countMarked(compare(before, after)), len(after)-len(before); marked != want {
+		t.Errorf("%d lines are marked, want %d", marked, want)
+	}
+}
+
+func TestMoreLinesThanCodePoints(t *testing.T) {
+	t.Parallel()
+	after := make([]string, unicode.MaxRune)
+	for i := range after {
+		after[i] = strconv.Itoa(i)
+	}
+	if marked := countMarked(compare([]string{"a"}, after)); marked != len(after)+1 {
+		t.Errorf("%d lines are marked", marked)
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gofrs/flock"
+
 	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 	"github.com/org/envoy-control-plane/internal/atomicfile"
 )
@@ -105,32 +107,24 @@ func (s Store) Update(ctx context.Context, change func(*Config) error) error {
 	return nil
 }
 
-// lock returns an open file whose lock is held until the file is closed or the process exits. It
-// is a separate file, because each update replaces the configuration file.
-func (s Store) lock(ctx context.Context) (*os.File, error) {
+// lock returns a lock that is held until it is closed or the process exits. It is a separate file,
+// because each update replaces the configuration file.
+func (s Store) lock(ctx context.Context) (*flock.Flock, error) {
 	if err := os.MkdirAll(filepath.Dir(s.Path), 0o700); err != nil {
-		return nil, err
-	}
-	f, err := os.OpenFile(s.Path+".lock", os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, lockTimeout, errors.New("another ecpctl process has locked it"))
 	defer cancel()
-	for {
-		locked, err := tryLock(f)
-		if locked {
-			return f, nil
-		}
-		if err != nil {
-			return nil, errors.Join(fmt.Errorf("lock %s: %w", f.Name(), err), f.Close())
-		}
-		select {
-		case <-ctx.Done():
-			return nil, errors.Join(context.Cause(ctx), f.Close())
-		case <-time.After(lockPoll):
-		}
+	// NFS grants an exclusive lock only on a file that is open for writing.
+	lock := flock.New(s.Path+".lock", flock.SetFlag(os.O_CREATE|os.O_RDWR))
+	_, err := lock.TryLockContext(ctx, lockPoll)
+	switch {
+	case err == nil:
+		return lock, nil
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
 	}
+	return nil, fmt.Errorf("lock %s: %w", lock.Path(), err)
 }
 
 // followSymlinks returns the file that path refers to, even if that does not exist yet. Replacing

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 const sample = `# My clusters.
@@ -136,6 +138,23 @@ func TestALockBlocksOnlyWriters(t *testing.T) {
 		_, err := s.Load()
 		return err
 	}))
+}
+
+func TestUpdateStopsWaitingForTheLock(t *testing.T) {
+	s := storeWith(t, sample)
+	synctest.Test(t, func(t *testing.T) {
+		must(t, s.Update(t.Context(), func(*Config) error {
+			start := time.Now()
+			err := s.Update(t.Context(), add("new"))
+			if err == nil || !strings.HasSuffix(err.Error(), "another ecpctl process has locked it") {
+				t.Errorf("a second update returned %v", err)
+			}
+			if waited := time.Since(start); waited != lockTimeout {
+				t.Errorf("a second update waited for %v", waited)
+			}
+			return nil
+		}))
+	})
 }
 
 func TestDefaultStore(t *testing.T) {
