@@ -118,6 +118,12 @@ func ParseUsers(file []byte) (users []User, err error) {
 	for line := range strings.Lines(string(file)) {
 		number++
 		line = Value([]byte(line))
+		// This applies to comments too, because they would hide the entries after the CR.
+		hasCR := strings.Contains(line, "\r")
+		isUTF16 := strings.Contains(line, "\x00")
+		if hasCR && !isUTF16 && err == nil {
+			err = fmt.Errorf("line %d ends with CR alone; save the file with LF or CRLF line endings", number)
+		}
 		if line == "" || line[0] == '#' {
 			continue
 		}

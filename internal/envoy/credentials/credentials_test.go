@@ -25,6 +25,11 @@ func TestParseUsers(t *testing.T) {
 		{":" + hash, "", "line 1 is not of the form USER:HASH"},
 		{"ann:" + hash + "\nann:" + hash, "ann", "line 2 repeats the user of line 1"},
 		{"\xff\xfea\x00:\x00", "", "line 1 is not UTF-8"},
+		{"a\x00:\x00\r\x00\n\x00", "", "line 1 is not UTF-8"},
+		{"ann:" + hash + "\rbob:" + hash + "\r", "", "line 1 ends with CR"},
+		{"# staff\rann:" + hash, "", "line 1 ends with CR"},
+		{"ann:" + hash + "\nbob:" + hash + ":Bob\rcy:" + hash, "ann bob", "line 2 ends with CR"},
+		{"ann:" + hash + "\r\r\nbob:" + hash + "\r", "ann bob", ""},
 	} {
 		users, err := ParseUsers([]byte(c.file))
 		var names []string
@@ -61,6 +66,7 @@ func TestAPIKey(t *testing.T) {
 func FuzzParseUsers(f *testing.F) {
 	f.Add([]byte("\ufeff# staff\r\nann:" + hash + "\r\nann:" + hash + "\nbob:$2y$"))
 	f.Add([]byte("ann:" + apr1 + ":Ann"))
+	f.Add([]byte("ann:" + apr1 + ":Ann\rbob:" + hash + "\r"))
 	f.Fuzz(func(t *testing.T, file []byte) {
 		users, _ := ParseUsers(file)
 		if again, err := ParseUsers(FormatUsers(users)); err != nil || !slices.Equal(again, users) {
