@@ -6,9 +6,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"unicode"
 	"unicode/utf16"
 
 	"github.com/golang-jwt/jwt/v5"
+	"golang.org/x/text/encoding/charmap"
 
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/internal/pki"
@@ -21,6 +23,132 @@ func redirected(text string) string {
 		raw = binary.LittleEndian.AppendUint16(raw, unit)
 	}
 	return string(raw)
+}
+
+// onWindows runs a command as on Windows, with its output redirected, and returns that output.
+func onWindows(t *testing.T, server string, args ...string) string {
+	t.Helper()
+	var out, stderr strings.Builder
+	env := cli.NewEnv(strings.NewReader(""), &out, &stderr)
+	env.OS = "windows"
+	root := rootCommand(env)
+	defer root.ResetCommands()
+	if code := env.Execute(t.Context(), root, append([]string{"--server", server}, args...)); code != cli.ExitDone {
+		t.Fatalf("%q: exit code is %d\n%s", args, code, &stderr)
+	}
+	return out.String()
+}
+
+// savedByPowerShell returns the files that ">" and "Out-File -Encoding utf8" make of a program's
+// output. Both first decode it with the console's code page.
+func savedByPowerShell(t *testing.T, output string) []string {
+	t.Helper()
+	text, err := charmap.CodePage437.NewDecoder().String(output)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := write(t, map[string]string{
+		"utf16": redirected(text),
+		"utf8":  "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n"),
+	})
+	return []string{filepath.Join(dir, "utf16"), filepath.Join(dir, "utf8")}
+}
+
+// foreignText has characters of two, three and four bytes in UTF-8.
+const foreignText = "Zürich 東京 😀"
+
+func TestExportedSitesSurvivePowerShell(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	sites := "sites: {a.test: {targets: '10.0.0.5:80', no-tls: true, header: 'X-City: " + foreignText + "'}}"
+	ecpctl(t, x.server, sites, "sites", "apply", "-f", "-").exits(cli.ExitDone)
+	for _, format := range []string{"table", "yaml", "json"} {
+		ecpctl(t, x.server, "", "sites", "export", "-o", format).prints("Zürich")
+		for _, file := range savedByPowerShell(t, onWindows(t, x.server, "sites", "export", "-o", format)) {
+			ecpctl(t, x.server, "", "sites", "diff", "--exit-code", "-f", file).exits(cli.ExitDone)
+		}
+	}
+}
+
+func TestResourcesAndDocumentsSurvivePowerShell(t *testing.T) {
+	t.Parallel()
+	const cluster = `{"@type": "type.googleapis.com/envoy.config.cluster.v3.Cluster", "name": "web",
+		"metadata": {"filter_metadata": {"shop": {"TEXT": "TEXT\nTEXT\n"}}}}`
+	const gateway = `{"apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway",
+		"metadata": {"name": "edge", "annotations": {"city": "TEXT"}},
+		"spec": {"gatewayClassName": "ecp", "listeners": [{"name": "http", "port": 80, "protocol": "HTTP"}]}}`
+	s, _ := startAPI(t, "")
+	for noun, input := range map[string]string{"resources": cluster, "documents": gateway} {
+		ecpctl(t, s, strings.ReplaceAll(input, "TEXT", foreignText), "apply", "--fleet", noun, "-f", "-").exits(cli.ExitDone)
+		for _, format := range []string{"yaml", "json"} {
+			get := []string{"get", noun, "--fleet", noun, "-o", format}
+			want := ecpctl(t, s, "", get...).prints("Zürich").out
+			for _, file := range savedByPowerShell(t, onWindows(t, s, get...)) {
+				ecpctl(t, s, "", "diff", "--fleet", noun, "--exit-code", "-f", file).exits(cli.ExitDone)
+				ecpctl(t, s, "", "apply", "--fleet", noun, "-f", file).exits(cli.ExitDone)
+				ecpctl(t, s, "", get...).prints(want)
+			}
+		}
+	}
+}
+
+func TestBootstrapsAndEventsAreASCIIOnWindows(t *testing.T) {
+	t.Parallel()
+	s, _ := startAPI(t, "")
+	ecpctl(t, s, quickstart(t), "apply", "--fleet", "edge", "-f", "-", "--message", "Zürich").exits(cli.ExitDone)
+	const bootstrap = "bootstrap edge-1 --fleet edge --xds 127.0.0.1:1 --zone Zürich"
+	for _, line := range []string{
+		bootstrap, bootstrap + " -o json", bootstrap + " --grpc",
+		"events --fleet edge -o json", "events --fleet edge -o yaml",
+	} {
+		out := onWindows(t, s, strings.Fields(line)...)
+		isForeign := func(r rune) bool { return r > unicode.MaxASCII }
+		if strings.ContainsFunc(out, isForeign) || !strings.Contains(out, `"Z\u00fcrich"`) {
+			t.Errorf("%s printed:\n%s", line, out)
+		}
+	}
+}
+
+func TestFilesWithNULBytesAreRefused(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	unmarked := strings.TrimPrefix(redirected("a: b\n"), "\xff\xfe")
+	for _, text := range []string{unmarked, "a: b\n" + unmarked} {
+		dir := write(t, map[string]string{"input": text, "sites.yaml": "sites: {a.test: {targets: 'a:1', basic-auth: input}}"})
+		for _, line := range []string{
+			"apply --fleet edge -f FILE",
+			"apply --fleet edge -f -",
+			"import --fleet edge FILE",
+			"sites apply -f FILE",
+			"sites apply -f -",
+			"sites apply -f " + filepath.Join(dir, "sites.yaml"),
+			"expose a.test 10.0.0.5:80 --basic-auth FILE",
+			"bootstrap edge-1 --fleet edge --xds 127.0.0.1:1 --merge FILE",
+			"get fleets --token-file FILE",
+			"get fleets --ca FILE",
+			"certs revoke FILE",
+			"secrets put -f FILE",
+			"secrets put a --cert FILE --key FILE",
+			"secrets put a --from-file shop=FILE",
+			"secrets put a --kubeconfig FILE",
+			"secrets put a --for https://127.0.0.1:1 --credential-file FILE",
+			"issuers put a --accept-terms --dns-cloudflare-token-file FILE",
+		} {
+			args := strings.Fields(strings.ReplaceAll(line, "FILE", filepath.Join(dir, "input")))
+			r := ecpctl(t, x.server, text, args...)
+			if r.code == cli.ExitDone || !strings.Contains(r.stderr, "the file has NUL bytes") {
+				t.Errorf("%s: exit code is %d: %s", line, r.code, r.stderr)
+			}
+		}
+	}
+}
+
+func TestDNSPasswordInWindows1252IsRefused(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(write(t, map[string]string{"password": "Z\xfcrich"}), "password")
+	s, _ := startAPI(t, "")
+	ecpctl(t, s, "", "issuers", "put", "a", "--accept-terms", "--dns-webhook", "https://127.0.0.1:1",
+		"--dns-user", "ann", "--dns-password-file", file).exits(cli.ExitUsage).complains("not UTF-8")
 }
 
 // newCAs returns the directory of new CAs, and a function that reads its files.

@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -29,6 +28,7 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/metrics"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 	"github.com/org/envoy-control-plane/internal/build"
 	"github.com/org/envoy-control-plane/internal/kubernetes/controller"
 	"github.com/org/envoy-control-plane/internal/kubernetes/controller/envoyproxy"
@@ -265,11 +265,11 @@ func (f *controllerFlags) tlsConfig() (*tls.Config, error) {
 
 // readSettingFile returns the text in the file that a flag names, without a BOM or surrounding space.
 func readSettingFile(flag, path string) (string, error) {
-	raw, err := os.ReadFile(path)
+	raw, err := inputfile.Read(path)
 	if err != nil {
 		return "", fmt.Errorf("--%s: %w", flag, err)
 	}
-	text := strings.TrimSpace(strings.TrimPrefix(string(raw), "\ufeff"))
+	text := strings.TrimSpace(string(raw))
 	if text == "" {
 		return "", fmt.Errorf("--%s: %s is empty", flag, path)
 	}

@@ -24,8 +24,12 @@ const (
 // Read is like [os.ReadFile] for a text file that holds one value. The limit is well above that of a
 // request, because only a part of the file may be sent.
 func Read(path string) ([]byte, error) {
-	raw, err := ReadOpaque(path)
-	return Decode(raw), err
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return readText(path, f, maxValueBytes)
 }
 
 // ReadOpaque is like [Read] for a value that must stay the same bytes, such as a signing secret.
@@ -51,8 +55,16 @@ func ReadDocuments(path string) ([]byte, error) {
 // ReadDocumentsFrom is like [ReadDocuments] for an open file or a stream. Text may have any
 // size, because most of a config dump or a rendered chart is skipped.
 func ReadDocumentsFrom(name string, r io.Reader) ([]byte, error) {
-	raw, err := read(name, r, math.MaxInt64)
-	return Decode(raw), err
+	return readText(name, r, math.MaxInt64)
+}
+
+// readText is like [Decode] for a stream.
+func readText(name string, r io.Reader, limit int64) ([]byte, error) {
+	text, err := read(name, newTextReader(r), limit)
+	if errors.Is(err, errNUL) {
+		return nil, &fs.PathError{Op: "read", Path: name, Err: err}
+	}
+	return trimSecondMark(text), err
 }
 
 // read collects chunks, so that refusing an input takes no more memory than the limit.
@@ -64,13 +76,6 @@ func read(name string, r io.Reader, limit int64) ([]byte, error) {
 		n, err := io.ReadFull(r, chunk)
 		chunks = append(chunks, chunk[:n])
 		size += int64(n)
-		nul := []byte{0}
-		if isUTF16(chunks[0]) {
-			nul = []byte{0, 0, 0} // two other characters can have two zero bytes in a row
-		}
-		if bytes.Contains(chunk[:n], nul) { // documents are never binary
-			limit = maxValueBytes
-		}
 		switch {
 		case size > limit:
 			return nil, &fs.PathError{Op: "read", Path: name, Err: fmt.Errorf("the input is larger than the limit of %d MiB", limit>>20)}

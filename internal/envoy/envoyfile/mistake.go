@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -112,6 +113,14 @@ func explain(stream []byte, err error) error {
 		}
 	}
 	return err
+}
+
+// CheckUTF8 returns an error with the line and the remedy if text is not UTF-8.
+func CheckUTF8(text []byte) error {
+	if utf8.Valid(text) {
+		return nil
+	}
+	return notUTF8(text)
 }
 
 // notUTF8 says where the text has another encoding, and which one if it says so.

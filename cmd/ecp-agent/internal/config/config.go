@@ -18,7 +18,9 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 	"github.com/org/envoy-control-plane/internal/atomicfile"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // Paths of a system-wide installation.
@@ -105,8 +107,15 @@ func salvage(text []byte) Config {
 	return c
 }
 
-func parse(text []byte) (Config, error) {
+func parse(raw []byte) (Config, error) {
 	c := Default()
+	text, err := inputfile.Decode(raw)
+	if err != nil {
+		return c, err
+	}
+	if err := envoyfile.CheckUTF8(text); err != nil {
+		return c, err
+	}
 	if err := yaml.UnmarshalStrict(text, &c); err != nil {
 		for errors.Unwrap(err) != nil { // The outer errors describe a conversion to JSON.
 			err = errors.Unwrap(err)

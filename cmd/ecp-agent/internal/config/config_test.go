@@ -31,6 +31,8 @@ func TestParse(t *testing.T) {
 		"metrics-interval: 10ms":    "between 1s and 5m",
 		"envoy-arg: [--mode serve]": "the agent manages",
 		"zone: a\nzone: b":          "already set",
+		"zone: a\n# Z\xfcrich":      "line 2: the text is not UTF-8",
+		"z\x00:\x00":                "NUL bytes",
 	} {
 		if _, err := parse([]byte(text)); err == nil || !strings.Contains(err.Error(), cause) {
 			t.Errorf("%q: got %v, want %q", text, err, cause)

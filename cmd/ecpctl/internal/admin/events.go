@@ -13,7 +13,6 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
-	"github.com/org/envoy-control-plane/cmd/internal/printable"
 )
 
 // eventKinds completes --kind. ecpctl cannot import the state machine, so a test compares the two.
@@ -118,10 +117,10 @@ func printEvents(env *cli.Env, events iter.Seq2[wire.Event, error]) error {
 		case env.WantsCSV():
 			err = env.WriteCSV(e)
 		case env.Output == "json":
-			err = printable.NewEncoder(env.Out).Encode(e)
+			err = env.JSONEncoder().Encode(e)
 		case env.Output == "yaml":
 			var raw []byte
-			if raw, err = printable.YAML(e); err == nil {
+			if raw, err = env.YAML(e); err == nil {
 				_, err = fmt.Fprintf(env.Out, "---\n%s", raw)
 			}
 		case isNarrow:

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -173,6 +174,9 @@ func certificate(arg string) (fingerprint string, notAfter *time.Time, err error
 		plain := strings.ToLower(strings.ReplaceAll(arg, ":", ""))
 		if sum, bad := hex.DecodeString(plain); bad == nil && len(sum) == sha256.Size {
 			return plain, nil, nil
+		}
+		if info, statErr := os.Stat(arg); statErr == nil && !info.IsDir() {
+			return "", nil, cli.Misuse("%w", err)
 		}
 		return "", nil, cli.Misuse("%q is neither a file nor a SHA-256 fingerprint; to specify a proxy ID, use --proxy", arg)
 	}

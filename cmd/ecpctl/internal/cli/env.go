@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"io"
+	"runtime"
 	"sync"
 	"time"
 
@@ -23,6 +24,8 @@ type Env struct {
 	MustExist bool
 	// NewFleet is set by a command that creates a fleet as a side effect.
 	NewFleet NewFleet
+	// OS is the operating system, as in [runtime.GOOS].
+	OS string
 
 	err  io.Writer
 	args []string
@@ -59,7 +62,7 @@ type Env struct {
 // NewEnv returns the environment for one run, with the user's contexts.
 func NewEnv(stdin io.Reader, stdout, stderr io.Writer) *Env {
 	defaults := connection{Store: contexts.DefaultStore(), Machine: Machine{DefaultServer: defaultServer}}
-	return &Env{In: stdin, Out: stdout, err: stderr, connection: defaults}
+	return &Env{In: stdin, Out: stdout, OS: runtime.GOOS, err: stderr, connection: defaults}
 }
 
 // Execute runs one command line, prints its error if there is one, and returns the exit code. root

@@ -7,7 +7,6 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
-	"github.com/org/envoy-control-plane/cmd/internal/printable"
 )
 
 // WantsTable reports whether the output is for people, not JSON, YAML or CSV.
@@ -36,14 +35,14 @@ func (env *Env) Say(format string, args ...any) {
 func (env *Env) Show(v any, writeTable func(t *Table)) error {
 	switch env.Output {
 	case "json":
-		e := printable.NewEncoder(env.Out)
+		e := env.JSONEncoder()
 		e.SetIndent("", "  ")
 		e.SetEscapeHTML(false)
 		return e.Encode(v)
 	case "csv":
 		return env.WriteCSV(v)
 	case "yaml":
-		raw, err := printable.YAML(v)
+		raw, err := env.YAML(v)
 		if err != nil {
 			return fmt.Errorf("write YAML: %w", err)
 		}

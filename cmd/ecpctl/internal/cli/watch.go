@@ -12,7 +12,6 @@ import (
 	"golang.org/x/term"
 
 	"github.com/org/envoy-control-plane/api/client"
-	"github.com/org/envoy-control-plane/cmd/internal/printable"
 )
 
 const watchInterval = 2 * time.Second
@@ -32,7 +31,7 @@ func (env *Env) Watch(ctx context.Context, load func(context.Context) (any, func
 			env.Note("warning: the values above are out of date, retrying: %s", Clean(err.Error()))
 			err = nil
 		case env.Output == "json":
-			err = printable.NewEncoder(env.Out).Encode(v)
+			err = env.JSONEncoder().Encode(v)
 		case env.Output == "yaml":
 			_, _ = fmt.Fprintln(env.Out, "---") // Show reports a broken pipe
 			err = env.Show(v, nil)

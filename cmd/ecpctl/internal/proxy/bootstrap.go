@@ -1,8 +1,10 @@
 package proxy
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -20,6 +23,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
+	"github.com/org/envoy-control-plane/cmd/internal/printable"
 	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
 	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 	"github.com/org/envoy-control-plane/internal/pki"
@@ -243,7 +247,21 @@ func writeBootstrap(ctx context.Context, env *cli.Env, o bootstrap.Options, issu
 		}
 		return env.Show(v, nil)
 	}
-	_, err = env.Out.Write(text)
+	return printBootstrapYAML(env, text)
+}
+
+// printBootstrapYAML encodes a bootstrap again only if it needs escapes, because that drops its comment.
+func printBootstrapYAML(env *cli.Env, text []byte) error {
+	if env.WantsASCII() && bytes.ContainsFunc(text, func(r rune) bool { return r > unicode.MaxASCII }) {
+		asJSON, err := yaml.YAMLToJSON(text)
+		if err != nil {
+			return err
+		}
+		if text, err = env.YAML(json.RawMessage(asJSON)); err != nil {
+			return err
+		}
+	}
+	_, err := env.Out.Write(text)
 	return err
 }
 
@@ -253,6 +271,9 @@ func grpcBootstrap(env *cli.Env, o bootstrap.Options, issue *issuing) error {
 		text, err := bootstrap.GRPC(o, "")
 		if err != nil {
 			return cli.Misuse("%w", err)
+		}
+		if env.WantsASCII() {
+			text = printable.ASCIIJSON(text)
 		}
 		_, err = env.Out.Write(text)
 		return err

@@ -53,11 +53,8 @@ var tokenLine = regexp.MustCompile(`(?i)^(?:(?:export\s+)?\w*token\s*=\s*)?["']?
 
 // parseCloudflareToken returns the token in a file. Its errors never quote the file.
 func parseCloudflareToken(text string) (string, error) {
-	if strings.Contains(text, "\x00") {
-		return "", errors.New("is UTF-16 or binary: save it as UTF-8")
-	}
 	var lines []string
-	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
+	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		if line != "" && !strings.HasPrefix(line, "#") {
 			lines = append(lines, line)

@@ -9,7 +9,7 @@ func TestParseCloudflareToken(t *testing.T) {
 	t.Parallel()
 	const token = "cfut_Zq3v-Xk9L"
 	for _, file := range []string{
-		"@", "@\n", "\ufeff@\r\n", "\n\t@ \n\n", `"@"`, "'@'\n", "Bearer @",
+		"@", "@\n", "@\r\n", "\n\t@ \n\n", `"@"`, "'@'\n", "Bearer @",
 		"CF_API_TOKEN=@\n", `export CLOUDFLARE_DNS_API_TOKEN="@"`, "# for certbot\ndns_cloudflare_api_token = @\n",
 	} {
 		if got, err := parseCloudflareToken(strings.ReplaceAll(file, "@", token)); got != token {
@@ -18,8 +18,7 @@ func TestParseCloudflareToken(t *testing.T) {
 	}
 	for file, want := range map[string]string{
 		"":                           "empty",
-		"\ufeff# comment\r\n":        "empty",
-		"\xff\xfec\x00f\x00":         "UTF-16",
+		"# comment\r\n":              "empty",
 		"@\n@":                       "only the API token",
 		"@ @":                        "only the API token",
 		"{env.CF_API_TOKEN}":         "only the API token",
@@ -34,7 +33,7 @@ func TestParseCloudflareToken(t *testing.T) {
 }
 
 func FuzzParseCloudflareToken(f *testing.F) {
-	f.Add("\ufeff# comment\r\nexport CF_API_TOKEN='abc'\r\n")
+	f.Add("# comment\r\nexport CF_API_TOKEN='abc'\r\n")
 	f.Fuzz(func(t *testing.T, text string) {
 		token, err := parseCloudflareToken(text)
 		if err != nil {

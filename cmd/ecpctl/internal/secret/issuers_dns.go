@@ -9,6 +9,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // dnsFlags say how an issuer's names are proved in the DNS. Together they replace what the issuer had,
@@ -72,6 +73,9 @@ func (f *dnsFlags) proof(old *wire.DNSProof) (*wire.DNSProof, error) {
 	case webhook:
 		if f.passwordFile != "" {
 			text, err := inputfile.Read(f.passwordFile)
+			if err == nil {
+				err = envoyfile.CheckUTF8(text) // the JSON encoder would replace the other bytes
+			}
 			if err != nil {
 				return nil, cli.Misuse("--dns-password-file: %w", err)
 			}

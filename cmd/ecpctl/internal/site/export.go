@@ -53,7 +53,11 @@ setting that the file cannot express, because the site's documents have been edi
 		if env.Output == "json" {
 			return env.Show(sitefile.Object(&export.Set), nil)
 		}
-		_, err = io.WriteString(env.Out, sitefile.Print(&export.Set))
+		text := sitefile.Print(&export.Set)
+		if env.WantsASCII() {
+			text = sitefile.ToASCII(text)
+		}
+		_, err = io.WriteString(env.Out, text)
 		return err
 	})
 	return cmd

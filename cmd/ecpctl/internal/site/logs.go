@@ -16,7 +16,6 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
-	"github.com/org/envoy-control-plane/cmd/internal/printable"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
@@ -243,7 +242,7 @@ func printRequests(env *cli.Env, items []wire.LoggedRequest) error {
 		var err error
 		switch env.Output {
 		case "json":
-			err = printable.NewEncoder(env.Out).Encode(r)
+			err = env.JSONEncoder().Encode(r)
 		case "yaml":
 			_, _ = fmt.Fprintln(env.Out, "---") // Show reports a broken pipe
 			err = env.Show(r, nil)

@@ -58,9 +58,6 @@ var (
 
 // syntaxProblem locates and explains an error of the YAML parser.
 func syntaxProblem(text []byte, err error) problem {
-	if bytes.IndexByte(text, 0) >= 0 {
-		return problem{1, "the file has NUL bytes, so it is binary or UTF-16 without a byte order mark; save it as UTF-8"}
-	}
 	// That reader corrects the parser's line, and knows about tabs, other encodings and templates.
 	for _, explained := range envoyfile.Read(context.Background(), text, maxFileBytes) {
 		if explained != nil {

@@ -86,7 +86,7 @@ func parse(name string, text []byte, readFile func(name string) ([]byte, error))
 	p.flags.StringSliceVar(&p.values.targets, keyTargets, nil, "")
 	p.flags.StringSliceVar(&p.values.without, keyWithout, nil, "")
 	p.flags.BoolVar(&p.values.remove, keyDelete, false, "")
-	if root := p.root(inputfile.Decode(text)); root != nil {
+	if root := p.root(text); root != nil {
 		p.readTop(root)
 	}
 	if err := p.err(); err != nil {
@@ -117,7 +117,12 @@ func (p *parser) err() error {
 }
 
 // root returns the mapping of the file's only document, or nil if there is none to read.
-func (p *parser) root(text []byte) *yaml.Node {
+func (p *parser) root(raw []byte) *yaml.Node {
+	text, err := inputfile.Decode(raw)
+	if err != nil {
+		p.fail(1, "%v", err)
+		return nil
+	}
 	if line := lineOfExcess(text); line > 0 {
 		p.fail(line, "the file has more than the limit of %d values; shorten its lists", maxValues)
 		return nil
@@ -288,7 +293,9 @@ func (p *parser) content(key, name string, line int) string {
 	}
 	content, err := p.readFile(name)
 	if err == nil {
-		content = inputfile.Decode(content)
+		content, err = inputfile.Decode(content)
+	}
+	if err == nil {
 		err = CheckContent(name, content)
 	} else if cause, ok := errors.AsType[*fs.PathError](err); ok && key != "backend-ca" {
 		err = cause.Err // the name may be the secret itself

@@ -225,6 +225,7 @@ func (endless) Read(p []byte) (int, error) { return len(p), nil }
 // FuzzParse checks that every error has a position, and that printing keeps the meaning of a valid file.
 func FuzzParse(f *testing.F) {
 	f.Add(sample)
+	f.Add(`{"sites": {"a.test": {"header": "X-A: Z\u00fcrich \ud83d\ude00 \\ud83d"}}}`)
 	for text := range invalidFiles() {
 		f.Add(text)
 	}
@@ -247,5 +248,6 @@ func FuzzParse(f *testing.F) {
 			}
 		}
 		checkRoundTrip(t, file.Set, Print(&file.Set))
+		checkRoundTrip(t, file.Set, ToASCII(Print(&file.Set)))
 	})
 }

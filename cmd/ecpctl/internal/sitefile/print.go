@@ -33,6 +33,15 @@ func Print(set *wire.SiteSet) string {
 	return out.String()
 }
 
+var nonASCII = regexp.MustCompile(`[^[:ascii:]]+`)
+
+// ToASCII escapes the other characters in a result of [Print], which has them only in double quotes.
+func ToASCII(printed string) string {
+	return nonASCII.ReplaceAllStringFunc(printed, func(text string) string {
+		return strings.Trim(strconv.QuoteToASCII(text), `"`)
+	})
+}
+
 // Object is like [Print], but returns a value for a JSON encoder. Its lists are never scalars.
 func Object(set *wire.SiteSet) map[string]any {
 	sites := map[string]any{}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/cmd/internal/printable"
 	"github.com/org/envoy-control-plane/internal/site"
 	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
@@ -41,7 +42,9 @@ func TestPrintedSetsParse(t *testing.T) {
 	for seed := range testkit.Seeds(t, 60) {
 		set := randomSet(rand.New(rand.NewPCG(seed, 0)))
 		checkRoundTrip(t, set, Print(&set))
+		checkRoundTrip(t, set, ToASCII(Print(&set)))
 		checkRoundTrip(t, set, asJSON(Object(&set)))
+		checkRoundTrip(t, set, string(printable.ASCIIJSON([]byte(asJSON(Object(&set))))))
 	}
 }
 

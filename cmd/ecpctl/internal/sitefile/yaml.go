@@ -2,15 +2,17 @@ package sitefile
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"io"
+	"regexp"
 
 	"go.yaml.in/yaml/v3"
 )
 
 // documents returns the roots of the YAML documents that are not empty.
 func documents(text []byte) (roots []*yaml.Node, _ error) {
-	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	decoder := yaml.NewDecoder(bytes.NewReader(joinSurrogates(text)))
 	for {
 		var document yaml.Node
 		err := decoder.Decode(&document)
@@ -24,6 +26,24 @@ func documents(text []byte) (roots []*yaml.Node, _ error) {
 			roots = append(roots, document.Content[0])
 		}
 	}
+}
+
+// jsonEscape matches an escaped backslash, or the two escapes for a character above U+FFFF.
+var jsonEscape = regexp.MustCompile(`\\\\|\\u(?i:d[89ab]..)\\u(?i:d[c-f]..)`)
+
+// joinSurrogates replaces the surrogate pairs in JSON, which the YAML parser refuses, with their
+// characters. It leaves other text unchanged.
+func joinSurrogates(text []byte) []byte {
+	if !json.Valid(text) {
+		return text
+	}
+	return jsonEscape.ReplaceAllFunc(text, func(escape []byte) []byte {
+		var character string
+		if err := json.Unmarshal([]byte(`"`+string(escape)+`"`), &character); err != nil || character == `\` {
+			return escape
+		}
+		return []byte(character)
+	})
 }
 
 // circularAlias returns an alias that is inside its own anchor, or nil. enclosing has the nodes around n.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -17,6 +16,8 @@ import (
 	yaml11 "sigs.k8s.io/yaml"
 
 	"github.com/org/envoy-control-plane/cluster"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
+	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
 // File is the content of the file of --config. Its maps hold text in flag syntax, by flag name.
@@ -36,7 +37,7 @@ func readConfigFile(flags *pflag.FlagSet) (*File, error) {
 	if path == "" {
 		return &File{}, nil
 	}
-	raw, err := os.ReadFile(path)
+	raw, err := inputfile.ReadOpaque(path) // ParseFile decodes it
 	if err != nil {
 		return nil, fmt.Errorf("--config: %w", err)
 	}
@@ -49,9 +50,13 @@ func readConfigFile(flags *pflag.FlagSet) (*File, error) {
 
 // ParseFile parses a YAML configuration file whose keys are the names of flags.
 func ParseFile(raw []byte, flags *pflag.FlagSet) (*File, []error) {
-	file, wrong := parseSettings(raw, flags)
+	text, err := inputfile.Decode(raw)
+	if err != nil {
+		return nil, []error{err}
+	}
+	file, wrong := parseSettings(text, flags)
 	if len(wrong) > 0 { // a valid file may have the same characters in its values
-		wrong = append(pasteErrors(raw), wrong...)
+		wrong = append(pasteErrors(text), wrong...)
 	}
 	return file, wrong
 }
@@ -215,8 +220,7 @@ const (
 
 // pasteErrors returns an error for each line with characters that are left over from a web page.
 func pasteErrors(raw []byte) (wrong []error) {
-	text := strings.TrimPrefix(string(raw), "\ufeff")
-	for i, line := range strings.Split(text, "\n") {
+	for i, line := range strings.Split(string(raw), "\n") {
 		line = yamlComment.ReplaceAllString(line, "")
 		switch {
 		case codeFence.MatchString(line):
@@ -229,9 +233,11 @@ func pasteErrors(raw []byte) (wrong []error) {
 }
 
 // syntaxError improves on the error of the YAML parser, which names neither the right line nor the
-// cause for JSON, and does not mention tabs.
+// cause for JSON and for other encodings, and does not mention tabs.
 func syntaxError(raw []byte, err error) error {
-	raw = bytes.TrimPrefix(raw, []byte("\ufeff"))
+	if err := envoyfile.CheckUTF8(raw); err != nil {
+		return err
+	}
 	line := func(offset int) int { return 1 + bytes.Count(raw[:offset], []byte("\n")) }
 	if jsonObject.Match(raw) {
 		if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(raw, new(any))); ok {

@@ -95,6 +95,24 @@ func TestConfigFileMessagesNameTheCause(t *testing.T) {
 	}
 }
 
+func TestConfigFileEncodings(t *testing.T) {
+	t.Chdir(t.TempDir())
+	wide := func(ascii string) string { return strings.Join(strings.Split(ascii, ""), "\x00") + "\x00" }
+	for _, c := range []struct{ text, want string }{
+		{"zone: a\n# Z\xfcrich\n", "node.yaml: line 2: the text is not UTF-8: save it as UTF-8"},
+		{"{\n\"zone\": \"Z\xfcrich\"}", "node.yaml: line 2: the text is not UTF-8: save it as UTF-8"},
+		{wide("zone: a\n"), "node.yaml: the file has NUL bytes"},
+		{"zone: a\n" + wide("node-id: b\n"), "node.yaml: the file has NUL bytes"},
+		{"\xff\xfe" + wide("join:\r\n\t- a"), "line 2 is indented with a tab"},
+	} {
+		if _, stderr := runConfig(t, c.text); !strings.Contains(stderr, c.want) {
+			t.Errorf("%q: got %q, want %q", c.text, stderr, c.want)
+		}
+	}
+	got, _ := runConfig(t, "\xff\xfe"+wide("zone: a\r\n"))
+	wantValues(t, got, "zone=a")
+}
+
 func TestConfigFileFromAWebPage(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, c := range []struct{ text, want string }{
@@ -149,7 +167,10 @@ func TestMisreadIdentityIsKept(t *testing.T) {
 }
 
 func FuzzConfigFile(f *testing.F) {
-	for _, seed := range []string{"zone: 01\njoin: [a, ~]", `{"zone": "a" "b"}`, "<<: [&a {zone: b}, *a]", "jwks-claims: {a: }\n---\nb"} {
+	for _, seed := range []string{
+		"zone: 01\njoin: [a, ~]", `{"zone": "a" "b"}`, "<<: [&a {zone: b}, *a]", "jwks-claims: {a: }\n---\nb",
+		"zone: Z\xfcrich", "\xff\xfe{\x00\"\x00a", "z\x00:\x00",
+	} {
 		f.Add([]byte(seed))
 	}
 	flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)

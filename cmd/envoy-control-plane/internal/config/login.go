@@ -11,13 +11,13 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"os"
 	"strings"
 
 	"github.com/golang-jwt/jwt/v5"
 	"github.com/spf13/pflag"
 
 	"github.com/org/envoy-control-plane/api"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 )
 
 // login holds the settings for single sign-on.
@@ -77,7 +77,10 @@ func (i *Identity) readLogin(getenv func(string) string) []error {
 	l.secret = strings.TrimSpace(getenv("OIDC_CLIENT_SECRET"))
 	if l.secretFile != "" {
 		raw, err := i.readPrivate("--oidc-client-secret-file", l.secretFile)
-		if l.secret = strings.TrimSpace(strings.TrimPrefix(string(raw), "\ufeff")); err == nil && l.secret == "" {
+		if err == nil {
+			raw, err = inputfile.Decode(raw)
+		}
+		if l.secret = strings.TrimSpace(string(raw)); err == nil && l.secret == "" {
 			err = fmt.Errorf("%s is empty", l.secretFile)
 		}
 		if err != nil {
@@ -99,14 +102,14 @@ func (l *login) readCA() error {
 	if l.caFile == "" {
 		return nil
 	}
-	raw, err := os.ReadFile(l.caFile)
+	raw, err := inputfile.ReadDocuments(l.caFile)
 	if err != nil {
 		return err
 	}
 	if l.roots, err = x509.SystemCertPool(); err != nil {
 		l.roots = x509.NewCertPool()
 	}
-	if !l.roots.AppendCertsFromPEM([]byte(strings.TrimPrefix(string(raw), "\ufeff"))) {
+	if !l.roots.AppendCertsFromPEM(raw) {
 		return fmt.Errorf("%s contains no PEM certificate", l.caFile)
 	}
 	return nil

@@ -49,6 +49,20 @@ func TestInvalidLoginSettings(t *testing.T) {
 	}
 }
 
+func TestLoginFilesWithNULBytes(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(file, []byte("a\x00b\x00"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, flag := range []string{"--oidc-client-secret-file", "--oidc-ca"} {
+		_, got := readLoginFlags(t, "--oidc-issuer", "https://id.invalid", "--oidc-client-id", "ecp", flag, file)
+		if !strings.Contains(got, "the file has NUL bytes") {
+			t.Errorf("%s: got %q", flag, got)
+		}
+	}
+}
+
 func TestLoginWithAPrivateCA(t *testing.T) {
 	t.Parallel()
 	idp := httptest.NewTLSServer(http.NotFoundHandler())

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 
@@ -18,6 +17,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/jwks"
+	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 	"github.com/org/envoy-control-plane/internal/envoy/envoyfile"
 )
 
@@ -94,7 +94,7 @@ func (i *Identity) Signed(ctx context.Context, log *slog.Logger) (api.Signed, er
 func (p *provider) keys(ctx context.Context, log *slog.Logger) (jwt.Keyfunc, error) {
 	switch {
 	case p.file != "":
-		raw, err := os.ReadFile(p.file)
+		raw, err := inputfile.ReadDocuments(p.file)
 		if err != nil {
 			return nil, fmt.Errorf("--jwks-file: %w", err)
 		}

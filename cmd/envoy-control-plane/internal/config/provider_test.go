@@ -20,6 +20,16 @@ func TestSyntaxErrorInJWKSFile(t *testing.T) {
 	}
 }
 
+func TestJWKSFileWithAByteOrderMark(t *testing.T) {
+	p := provider{file: filepath.Join(t.TempDir(), "keys.json")}
+	if err := os.WriteFile(p.file, []byte("\ufeff"+`{"keys":[`+goodKey+`]}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := p.keys(t.Context(), slog.New(slog.DiscardHandler)); err != nil {
+		t.Error(err)
+	}
+}
+
 // oddKeys are keys of a set that this node cannot use, as providers publish them beside others.
 const oddKeys = `{"kty":"AKP","alg":"ML-DSA-44","kid":"pq","pub":"AAAA"},
 	{"kty":"EC","crv":"secp256k1","kid":"coin","x":"MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE","y":"MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE"},
