@@ -50,15 +50,13 @@ linters:
     - wastedassign
 
   settings:
-    # Imports go one way, see "Source tree" in docs/reference/design.md.
+    # These rules keep single packages pure or small. internal/test/imports checks the direction of
+    # imports, and what each program links.
     depguard:
       rules:
         fsm:
           files: ["**/fsm/*.go", "**/fsm/rolloutstate/*.go", "!$test"]
-          list-mode: lax
-          allow: [github.com/org/envoy-control-plane/fsm/, github.com/org/envoy-control-plane/fsm/rolloutstate]
           deny:
-            - {pkg: github.com/org/envoy-control-plane, desc: fsm imports only fsm/rolloutstate of our other packages}
             - {pkg: context, desc: &pure "fsm does no I/O: no clock, randomness, goroutine, log, metric, context"}
             - {pkg: crypto/rand, desc: *pure}
             - {pkg: log, desc: *pure}
@@ -68,22 +66,6 @@ linters:
             - {pkg: os, desc: *pure}
             - {pkg: sync, desc: *pure}
             - {pkg: github.com/prometheus, desc: *pure}
-        cluster:
-          files: ["**/cluster/*.go", "**/cluster/**/*.go"]
-          deny:
-            - {pkg: github.com/org/envoy-control-plane/cmd, desc: &apart "cluster, xds, archive and api never import each other: declare the interface you need, cmd joins them"}
-            - {pkg: github.com/org/envoy-control-plane/xds, desc: *apart}
-            - {pkg: github.com/org/envoy-control-plane/api, desc: *apart}
-            - {pkg: github.com/org/envoy-control-plane/archive, desc: *apart}
-            - {pkg: github.com/org/envoy-control-plane/migrations, desc: *apart}
-        xds:
-          files: ["**/xds/*.go", "**/xds/**/*.go"]
-          deny:
-            - {pkg: github.com/org/envoy-control-plane/cmd, desc: *apart}
-            - {pkg: github.com/org/envoy-control-plane/cluster, desc: *apart}
-            - {pkg: github.com/org/envoy-control-plane/api, desc: *apart}
-            - {pkg: github.com/org/envoy-control-plane/archive, desc: *apart}
-            - {pkg: github.com/org/envoy-control-plane/migrations, desc: *apart}
         # What proxies are sent, and when, without server: xds imports session and content, session imports content.
         session:
           files: ["**/xds/session/*.go", "**/xds/content/*.go", "!$test"]
@@ -99,28 +81,6 @@ linters:
           files: ["**/xds/content/*.go"]
           deny:
             - {pkg: github.com/org/envoy-control-plane/xds/session, desc: "xds/content knows no session"}
-        archive:
-          files: ["**/archive/*.go", "**/archive/**/*.go"]
-          list-mode: lax
-          allow: [github.com/org/envoy-control-plane/api/wire]
-          deny:
-            - {pkg: github.com/org/envoy-control-plane/cmd, desc: *apart}
-            - {pkg: github.com/org/envoy-control-plane/cluster, desc: *apart}
-            - {pkg: github.com/org/envoy-control-plane/xds, desc: *apart}
-            - {pkg: github.com/org/envoy-control-plane/api, desc: *apart}
-        api:
-          files: ["**/api/*.go", "**/api/**/*.go"]
-          deny:
-            - {pkg: github.com/org/envoy-control-plane/cmd, desc: *apart}
-            - {pkg: github.com/org/envoy-control-plane/cluster, desc: *apart}
-            - {pkg: github.com/org/envoy-control-plane/xds, desc: *apart}
-            - {pkg: github.com/org/envoy-control-plane/archive, desc: *apart}
-            - {pkg: github.com/org/envoy-control-plane/migrations, desc: *apart}
-        # What a client links: no server, no state machine.
-        wire:
-          files: ["**/api/wire/*.go", "!$test"]
-          deny:
-            - {pkg: github.com/org/envoy-control-plane, desc: "api/wire imports none of ours: clients link it"}
         envoyfile:
           files: ["**/internal/envoy/envoyfile/*.go", "!$test"]
           list-mode: lax
@@ -131,48 +91,6 @@ linters:
           files: ["**/internal/gateway/kinds/*.go", "**/internal/gateway/policyapi/*.go", "**/internal/envoy/xdscluster/*.go", "**/internal/envoy/names/*.go", "!$test"]
           list-mode: strict
           allow: [$gostd]
-        client:
-          files: ["**/api/client/*.go", "!$test"]
-          list-mode: lax
-          allow: [github.com/org/envoy-control-plane/api/wire, github.com/org/envoy-control-plane/internal/apitoken]
-          deny:
-            - {pkg: github.com/org/envoy-control-plane, desc: "api/client imports only the wire and token formats: clients link it"}
-        ecpctl:
-          files: ["**/cmd/ecpctl/*.go", "**/cmd/ecpctl/**/*.go", "!$test"]
-          list-mode: lax
-          allow:
-            - github.com/org/envoy-control-plane/api/client
-            - github.com/org/envoy-control-plane/internal/envoy/envoyfile
-            - github.com/org/envoy-control-plane/api/wire
-            - github.com/org/envoy-control-plane/internal/envoy/bootstrap
-            - github.com/org/envoy-control-plane/internal/apitoken
-            - github.com/org/envoy-control-plane/internal/atomicfile
-            - github.com/org/envoy-control-plane/internal/build
-            - github.com/org/envoy-control-plane/cmd/ecpctl
-            - github.com/org/envoy-control-plane/cmd/internal/advice
-            - github.com/org/envoy-control-plane/cmd/internal/inputfile
-            - github.com/org/envoy-control-plane/cmd/internal/localnode
-            - github.com/org/envoy-control-plane/cmd/internal/loopback
-            - github.com/org/envoy-control-plane/cmd/internal/manifest
-            - github.com/org/envoy-control-plane/cmd/internal/printable
-            - github.com/org/envoy-control-plane/internal/pki
-            - github.com/org/envoy-control-plane/internal/envoy/names
-            - github.com/org/envoy-control-plane/internal/envoy/proxyless
-            - github.com/org/envoy-control-plane/internal/envoy/credentials
-            - github.com/org/envoy-control-plane/internal/gateway/kinds
-            - github.com/org/envoy-control-plane/internal/gateway/oidcdiscovery
-            - github.com/org/envoy-control-plane/internal/gateway/policyapi
-            - github.com/org/envoy-control-plane/internal/revision/baking
-            - github.com/org/envoy-control-plane/internal/site
-          deny:
-            - {pkg: github.com/org/envoy-control-plane, desc: "ecpctl reaches the cluster through api/client only"}
-        # internal/test/local starts processes: only commands, generators and tests do that.
-        local:
-          files: ["!**/cmd/**/*.go", "!**/deploy/**/*.go", "!**/internal/test/**/*.go", "!**/gen/*.go", "!$test"]
-          list-mode: lax
-          allow: [github.com/org/envoy-control-plane/internal/envoy/bootstrap]
-          deny:
-            - {pkg: github.com/org/envoy-control-plane/deploy, desc: "internal/test/local is for cmd, generators and tests"}
         everywhere:
           deny:
             - {pkg: github.com/golang/protobuf, desc: google.golang.org/protobuf has taken its place}
@@ -289,12 +207,12 @@ linters:
       # A context ends requests and queries; these two live until they are closed.
       - linters: [noctx]
         text: (net\.Listen|os/exec\.Command) must not be called
-      # Commands write to their own terminal.
-      - path: ^cmd/
+      # The linker sets these.
+      - path: ^internal/build/
         linters: [gochecknoglobals]
         source: ^\s*(var )?(version|commit)\s+=
       # Starts programs by name or path, and another user reads what it fetched.
-      - path: (^internal/test/local/|^internal/test/internal/emulator/|/gen/)
+      - path: ^internal/(launch|test/local|test/internal/emulator|tools/envoyfilegen|tools/notices|envoy/resource/gen)/
         linters: [gosec]
         text: G204|G301|G302|G306
 

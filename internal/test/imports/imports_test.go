@@ -1,4 +1,5 @@
-// Package imports_test pins what the shipped binaries may link, directly or indirectly.
+// Package imports_test checks the layout of the module: the direction of its imports, the packages
+// that others can import, and what the shipped binaries may link.
 package imports_test
 
 import (
@@ -16,14 +17,13 @@ var binaries = map[string]struct{ allow, deny []string }{
 	"envoy-control-plane": {
 		allow: []string{
 			"./api", "./archive", "./cluster", "./fsm", "./internal", "./migrations", "./xds",
-			"./internal/build", "./cmd/envoy-control-plane", "./cmd/internal", "./internal/pki",
-			"./internal/envoy/bootstrap", "./deploy/examples", "./internal/test/local/internal", "./internal/launch",
+			"./cmd/envoy-control-plane", "./cmd/internal", "./deploy/examples",
 			"github.com", "golang.org", "google.golang.org", "k8s.io", "sigs.k8s.io", "gopkg.in",
 			"cel.dev", "go.etcd.io", "go.opentelemetry.io", "go.yaml.in",
 		},
 		deny: []string{
 			// Test fixtures and test libraries.
-			"./api/apitest", "./internal/test/checker", "./internal/test", "net/http/httptest",
+			"./api/apitest", "./cluster/sources/registrytest", "./internal/test", "./internal/tools", "net/http/httptest",
 			"github.com/anishathalye/porcupine", "github.com/chromedp", "github.com/getkin", "github.com/vishvananda",
 			"github.com/stretchr", "golang.org/x/tools",
 			// The generated clients link every API group of Kubernetes, which adds 10 MB.
@@ -52,7 +52,7 @@ var binaries = map[string]struct{ allow, deny []string }{
 			"./api/client", "./internal/envoy/envoyfile", "./api/wire", "./internal/build", "./cmd/ecpctl", "./internal/pki",
 			"./internal/atomicfile", "./cmd/internal/manifest", "./cmd/internal/printable", "./internal/envoy/bootstrap", "./fsm/spiffe",
 			"./internal/envoy/credentials",
-			"./internal/gateway/kinds", "./internal/pki", "./internal/envoy/sdsfile", "./internal/site", "./internal/envoy/xdscluster",
+			"./internal/gateway/kinds", "./internal/envoy/sdsfile", "./internal/site", "./internal/envoy/xdscluster",
 			"./internal/envoy/names", "./internal/gateway/oidcdiscovery", "./internal/ssrf", "./cmd/internal/inputfile",
 			"./internal/gateway/policyapi", "./cmd/internal/loopback", "./cmd/internal/localnode", "./cmd/internal/advice",
 			"./internal/envoy/proxyless", "./internal/revision/baking", "./internal/apitoken",
