@@ -22,7 +22,7 @@ updates:
 
   # Envoy and test tools, pinned by hash.
   - package-ecosystem: pip
-    directories: [/api/console, /internal/test/compose, /internal/test/image, /internal/test/local]
+    directories: [/api/console, /internal/test/compose, /internal/test/image, /internal/tools]
     exclude-paths: [internal/tools/envoy-requirements-old.txt]
     schedule: {interval: weekly}
     groups:

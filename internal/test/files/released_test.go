@@ -15,6 +15,6 @@ func TestReleasedChart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		released.Check(t, "released/interfaces/chart-"+name+".txt", facts)
+		released.Check(t, "../internal/test/released/interfaces/chart-"+name+".txt", facts)
 	}
 }

@@ -1,4 +1,4 @@
-// Command gen writes envoy_gen.go, the tables that package envoyfile needs about Envoy's messages.
+// Command envoyfilegen writes envoy_gen.go, the tables of Envoy's messages in package envoyfile.
 // Extension names and types come from a running Envoy, and the rest from the protobuf definitions.
 // Package envoyfile must not link those definitions, which would make ecpctl much larger.
 package main
@@ -43,7 +43,7 @@ var inspected = [...]string{
 
 func main() {
 	if err := write(context.Background()); err != nil {
-		fmt.Fprintln(os.Stderr, "gen:", err)
+		fmt.Fprintln(os.Stderr, "envoyfilegen:", err)
 		os.Exit(1)
 	}
 }

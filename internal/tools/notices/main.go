@@ -1,8 +1,8 @@
-// Command gen writes the licence notices of the third-party software in our binaries. "make console"
-// and "make generate" run it in the root of the repository.
+// Command notices writes the licence notices of the third-party software in our binaries.
+// "make console" and "make generate" run it in the root of the repository.
 //
-//	gen            prints all notices
-//	gen -console   prints those of the console's libraries, as a comment for its bundle
+//	notices            prints all notices
+//	notices -console   prints those of the console's libraries, as a comment for its bundle
 package main
 
 import (
