@@ -133,7 +133,7 @@ without  = $(filter-out $(1:%=./%) $(1:%=./%/%),$(2))
 # several times as long. Each package gets one CPU: the timers of a synctest bubble share one context
 # in the detector, which crashes if two of them fire on different threads (golang/go#78156). The
 # detector looks for missing synchronization, so it finds races without parallelism too.
-RACE_PACKAGES := ./archive/... ./cluster/... ./xds/...
+RACE_PACKAGES := ./archive/... ./cluster/... ./xds/... ./internal/outbound/... ./internal/pending/...
 RACE_BUILD     = CGO_ENABLED=1 $(if $(COMPILER),CC='$(COMPILER) cc') $(LAZY_GC)
 RACE_TEST      = ECP_RACE=1 $(RACE_BUILD) $(TEST) -race -cpu 1
 
@@ -220,19 +220,18 @@ FULL_STEPS := test-packages test-e2e test-deployment test-controller test-faults
 
 .PHONY: test-all test-long $(FULL_STEPS)
 test-all: ## Run all packages with the build tag full, and the race pass; installs Debian packages, so it needs root
-	@$(MAKE) $(EACH) test-race api-check test-long
+	@$(MAKE) $(EACH) test-race test-long
 
-test-long: ## Run test-all without test-race and api-check
+test-long: ## Run test-all without test-race
 	@$(MAKE) $(EACH) coverage test-console $(FULL_STEPS)
 
-# The parts that run no earlier release need not wait for those to be built.
+# The parts that do not run the latest release need not wait for it to be built.
 $(FULL_STEPS): build downloads compiled-tools
 test-e2e test-controller: releases
 
-# make api-check runs the skipped test.
 test-packages: ## Part of test-all: the packages that belong to no other part
 	@$(if $(AFTER_TEST),$(GO) build -o '$(REPEAT)' ./internal/test/short/repeat)
-	@$(LAZY_GC) $(FULL_TEST) -p 3 -parallel 4 -skip TestGoAPICompatibility $(if $(AFTER_TEST),$(EXEC_REPEAT)) \
+	@$(LAZY_GC) $(FULL_TEST) -p 3 -parallel 4 $(if $(AFTER_TEST),$(EXEC_REPEAT)) \
 	  $(filter-out $(ALREADY_TESTED),$(OTHER_PACKAGES))
 
 test-e2e: ## Part of test-all: the end-to-end suites
@@ -288,18 +287,11 @@ INGRESS_NGINX_TEST = $(TEST) $(FULL) -timeout 30m -exec $(CURDIR)/internal/test/
 ingress-nginx-record: build envoy $(GOTESTSUM) ## Record the results of the real ingress-nginx for TestIngressParity (needs root)
 	ECP_GENERATE=1 $(INGRESS_NGINX_TEST)
 
-# The suites in internal/test that start the programs in bin.
-SUITES ?= $(notdir $(filter-out %/postgres,$(ALL_SUITES)))
-
-.PHONY: compat
-compat: build test-tools ## Run a release's black-box tests against today's programs (RELEASE, SUITES, TESTS=regexp); needs root
-	@MAKEFLAGS= $(GO) run ./internal/test/compat -root '$(CURDIR)' -release '$(RELEASE)' -tests '$(value TESTS)' $(SUITES)
-
 include internal/tools/soak.mk
 
 # The node has no network access, so everything is downloaded and built before it starts.
 .PHONY: node-test
-node-test: export ECP_UPGRADE_FROM ?= 8e015195
+node-test: export ECP_UPGRADE_FROM ?= $(lastword $(shell cat internal/test/released/releases.txt))
 node-test: build envoys $(DEFINITIONS) $(POLICY_CRDS) ## Test the Kubernetes guide, an upgrade, network policies and pod failures on a real kubelet (TESTS=regexp); needs root
 	$(GO) run ./internal/test/released/stage $(ECP_UPGRADE_FROM) true
 	cd internal/test/kubernetes && ECP_BUILT=1 $(GO_TEST) $(FULL) -timeout 1h -exec $(CURDIR)/internal/test/node/run.sh -v -run 'RealNode/($(value TESTS))'
@@ -327,10 +319,6 @@ lint: $(GOLANGCI_LINT) $(BUF) $(CONSOLE_LIBRARIES) $(CONSOLE_TYPES) ## Check for
 .PHONY: windows-check
 windows-check: ## Type-check ecpctl for Windows
 	@GOOS=windows GOARCH=amd64 $(LAZY_GC) $(COMPILE) ./cmd/ecpctl
-
-.PHONY: api-check
-api-check: $(GOTESTSUM) ## Check that the Go API is compatible with earlier releases; needs the git history
-	@$(FULL_TEST) -run TestGoAPICompatibility ./internal/test/released
 
 .PHONY: format
 format: $(GOLANGCI_LINT) $(CONSOLE_LIBRARIES) ## Format the Go source and the console

@@ -26,7 +26,7 @@ jobs:
   soak:
     needs: parts
     runs-on: ubuntu-24.04
-    # This includes building the tools and the earlier releases.
+    # This includes building the tools and the latest release.
     timeout-minutes: 120
     strategy:
       fail-fast: false

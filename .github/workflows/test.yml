@@ -32,15 +32,15 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The compatibility and upgrade tests read earlier releases.
+          # The upgrade tests build the latest release.
           fetch-depth: 0
       - uses: ./.github/actions/setup
       - uses: actions/cache@v4
         with:
           path: ~/.cache/envoy-control-plane
           key: >-
-            tools-${{ matrix.group }}-${{ hashFiles('internal/tools/tools.mk', 'internal/test/local/*.txt',
-            'internal/test/local/*/package-lock.json', 'internal/test/released/releases.txt', 'internal/test/internal/releases/*.go') }}
+            tools-${{ matrix.group }}-${{ hashFiles('internal/tools/tools.mk', 'internal/tools/*.txt',
+            'internal/tools/*/package-lock.json', 'internal/test/released/releases.txt') }}
       - if: ${{ !matrix.root }}
         run: .ci/run ${{ matrix.group }}
       - if: ${{ matrix.root }}

@@ -10,9 +10,8 @@ PACKAGE_PARTS := $(addprefix soak-,packages api cluster-1 rollout fsm-1 sitechec
 CLUSTER_PARTS := $(addprefix soak-cluster-,1 2 3 4 5)
 FSM_PARTS     := $(addprefix soak-fsm-,1 2 3 4)
 RACE_PARTS    := $(addprefix soak-race-,api fsm internal rest)
-COMPAT_PARTS  := $(addprefix soak-compat-,e2e faults rest)
 SEEDED_PARTS  := $(sort $(PACKAGE_PARTS) $(CLUSTER_PARTS) $(FSM_PARTS) $(RACE_PARTS))
-SOAK_PARTS    := $(SEEDED_PARTS) $(COMPAT_PARTS) conformance node-test
+SOAK_PARTS    := $(SEEDED_PARTS) conformance node-test
 
 .PHONY: soak soak-parts soak-seed soak-fsm test-rare $(SOAK_PARTS)
 soak: ## Run the costly tests, and the others for longer with a new seed (FAULTS=30m, KILLS=100, SCHEDULES=20000, ECP_SEED); needs root
@@ -121,12 +120,3 @@ soak-race-api soak-race-fsm soak-race-internal: soak-race-%:
 
 soak-race-rest:
 	@$(SOAK_RACE_TEST) $(call without,api fsm internal,$(call packages,))
-
-soak-compat-e2e:
-	@$(MAKE) $(EACH) compat SUITES=e2e
-
-soak-compat-faults:
-	@$(MAKE) $(EACH) compat SUITES='controller statefulset faults'
-
-soak-compat-rest:
-	@$(MAKE) $(EACH) compat SUITES='$(filter-out e2e controller statefulset faults,$(SUITES))'

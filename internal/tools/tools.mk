@@ -170,8 +170,8 @@ caddy: $(CADDY) ## Install Caddy, a baseline for benchmarks, and print its path
 	@echo $(CADDY)
 
 .PHONY: releases
-releases: ## Build the earlier releases that the long tests run and print their directories; needs the git history
-	@$(LAZY_GC) $(GO) run ./internal/test/internal/releases/prebuild $(lastword $(shell cat internal/test/released/releases.txt))
+releases: ## Build the latest release, which the long tests run, and print its directory; needs the git history
+	@$(LAZY_GC) $(GO) run ./internal/test/released/prebuild
 
 .PHONY: tools test-tools downloads compiled-tools
 tools: test-tools $(GOLANGCI_LINT) $(ACTIONLINT) $(KUBECTL_VALIDATE) $(KUBE_SCORE) ## Install the tools that .ci/run needs

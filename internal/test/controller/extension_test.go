@@ -4,7 +4,6 @@ package controller
 
 import (
 	"fmt"
-	"path/filepath"
 	"testing"
 )
 
@@ -24,20 +23,19 @@ func (s *scenario) wantSkipped(count int) {
 	s.await("the metric", fmt.Sprint(count), func() string { return fmt.Sprint(s.controller.metric(`skipped_extensions{fleet="` + s.fleet + `"}`)) })
 }
 
-// testExtensionPolicies begins with a release that serves routes without their extensions.
+// testExtensionPolicies begins with the fleet of a release that served routes without their extensions.
 func testExtensionPolicies(t *testing.T) {
 	const script = "lua: [{type: Inline, inline: 'function envoy_on_request(h) end'}]"
 	s := newScenario(t, sharedNodes)
 	s.bootstrap = nil // protected rules have longer regular expressions than smallRegexes allows
 	s.extension("old", "kind: Gateway, name: edge", script)
-	s.startBinary(filepath.Join(paths.BeforePolicies, "envoy-control-plane"))
+	s.storeFleetBeforePolicies()
 	s.startProxy("proxy")
 	s.wantResponse("steady", "a")
 	stop := s.traffic("steady", "a")
 
 	// The ClusterRole of that release keeps working. Only the routes that were served stay open once the
 	// controller can see the policy, also after an edit and a restart.
-	s.stop()
 	s.route("unseen", to("b"))
 	s.apply("ClusterRole/$NS", "rules: [{apiGroups: ['', coordination.k8s.io, gateway.networking.k8s.io, discovery.k8s.io, networking.k8s.io], "+
 		"resources: ['*'], verbs: ['*']}, {apiGroups: [gateway.envoyproxy.io], resources: [securitypolicies, backends], verbs: ['*']}]")

@@ -17,7 +17,6 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/org/envoy-control-plane/internal/launch"
-	"github.com/org/envoy-control-plane/internal/test/internal/releases"
 	"github.com/org/envoy-control-plane/internal/test/local"
 	"github.com/org/envoy-control-plane/internal/test/namespace"
 )
@@ -33,8 +32,8 @@ const podNetwork = "10.244.0.1/16"
 var paths struct {
 	Binary, Envoy, Servers string
 	Definitions            []string
-	// BeforePolicies is the directory with the binaries of releases.BeforeSites.
-	BeforePolicies string
+	// ReleasedBinary is the envoy-control-plane of the latest release.
+	ReleasedBinary string
 	// NextDefinitions has a directory for each channel of the next Gateway API version.
 	NextDefinitions string
 }
@@ -80,12 +79,16 @@ func findPrograms(ctx context.Context) error {
 		return err
 	}
 	paths.Binary, paths.Servers, paths.NextDefinitions = filepath.Join(bin, "envoy-control-plane"), tools[0], next[0]
-	var errs [4]error
+	released, err := local.ReleasedBinaries(ctx)
+	if err != nil {
+		return err
+	}
+	paths.ReleasedBinary = filepath.Join(released, "envoy-control-plane")
+	var errs [3]error
 	paths.Envoy, errs[0] = launch.FindEnvoy()
 	// This channel has fields that the nodes refuse.
 	paths.Definitions, errs[1] = local.GatewayAPIDefinitions(ctx, "experimental")
 	_, errs[2] = local.FindDebian(ctx, "etcd", "etcd-server")
-	paths.BeforePolicies, errs[3] = local.Released(ctx, releases.BeforeSites)
 	return errors.Join(errs[:]...)
 }
 

@@ -217,7 +217,8 @@ func TestPolicies(t *testing.T) {
 	s.restart() // for an audit
 	testkit.Until(t, "the secrets are deleted", func() bool { return s.secrets() == "" })
 
-	t.Run("upgrade", testUpgradeToPolicies)
+	t.Run("upgrade", testUpgradeFromRelease)
+	t.Run("old fleet", testOldFleetGetsPolicies)
 	t.Run("extensions", testExtensionPolicies)
 
 	// The fleet still has a policy when its Gateway and the CRD are deleted.

@@ -10,7 +10,6 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -20,10 +19,10 @@ import (
 	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
-// testUpgradeToPolicies follows the documented order under requests: nodes, finalize, controller.
-func testUpgradeToPolicies(t *testing.T) {
+// testUpgradeFromRelease follows the documented order under requests: nodes, finalize, controller.
+func testUpgradeFromRelease(t *testing.T) {
 	options := nodeOptions(t.TempDir())
-	options.Nodes, options.Bin = 1, filepath.Join(paths.BeforePolicies, "envoy-control-plane")
+	options.Nodes, options.Bin = 1, paths.ReleasedBinary
 	s := newScenario(t, local.TestCluster(t, options))
 	s.define("SecurityPolicy", "securitypolicies")
 	s.policy("steady", "authorization: {defaultAction: Deny, rules: [{action: Allow, principal: {clientCIDRs: [127.0.0.0/8]}}]}")
@@ -33,10 +32,10 @@ func testUpgradeToPolicies(t *testing.T) {
 	s.startBinary(options.Bin)
 	s.startProxy("proxy")
 	s.wantResponse("steady", "a")
-	s.wantResponse("private", "b")
+	s.wantStatus("private", "", "403")
 	s.wantResponse("open", "a")
 	defer s.traffic("open", "a")()
-	stop := s.traffic("steady", "a")
+	defer s.traffic("steady", "a")()
 
 	s.nodes.Nodes[0].Kill()
 	s.nodes.Options[0].Bin = paths.Binary
@@ -45,11 +44,22 @@ func testUpgradeToPolicies(t *testing.T) {
 		_, err := s.api.Finalize(t.Context())
 		return err
 	})
-	// A route's first policy gives 421 on the connections that Envoy has accepted without the filters.
-	stop()
 	s.restart()
+	s.addRoute("upgraded")
 	s.wantStatus("private", "", "403")
+	s.wantCondition("SecurityPolicy/steady", "Accepted=True")
+}
+
+// testOldFleetGetsPolicies checks that a route that was stored without its policy becomes protected.
+func testOldFleetGetsPolicies(t *testing.T) {
+	s := newScenario(t, sharedNodes)
+	s.bootstrap = nil // protected rules have longer regular expressions than smallRegexes allows
+	s.policy("steady", "authorization: {defaultAction: Deny}")
+	s.storeFleetBeforePolicies()
+	s.startProxy("proxy")
 	s.wantResponse("steady", "a")
+	s.start()
+	s.wantStatus("steady", "", "403")
 	s.wantCondition("SecurityPolicy/steady", "Accepted=True")
 }
 

@@ -24,7 +24,6 @@ import (
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/launch"
-	"github.com/org/envoy-control-plane/internal/test/internal/releases"
 	"github.com/org/envoy-control-plane/internal/test/namespace"
 	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
@@ -39,7 +38,7 @@ type agentFleet struct {
 	token          string
 	machines       []*fleetMachine
 	oldest, newest envoyBin
-	// released is the directory of the binaries whose agent takes no orders.
+	// released is the directory of the latest release's programs.
 	released string
 }
 
@@ -65,7 +64,7 @@ func newAgentFleet(t *testing.T, nodes int) *agentFleet {
 	found := filepath.SplitList(os.Getenv(paths))
 	if len(found) == 0 {
 		ends := oldestAndNewest(t)
-		found = []string{ends[0].version, ends[0].path, ends[1].version, ends[1].path, pinnedBin(t, releases.BeforeSites)}
+		found = []string{ends[0].version, ends[0].path, ends[1].version, ends[1].path, releasedBin(t)}
 	}
 	if !namespace.Enter(t, func() error { return nil }, "ECP_BUILT=1", paths+"="+strings.Join(found, ":")) {
 		return nil

@@ -50,24 +50,28 @@ func TestFleetUpgradeFailsNoRequest(t *testing.T) {
 	}
 	size := short.Tiers{Full: 2, Soak: 6}
 	for n := range min(6, size.Count(t)) {
-		f.add(bin, fmt.Sprint("--zone=zone-", n%3))
+		agent := bin
+		if n == 1 { // the nodes must also be able to upgrade a machine with the release's agent
+			agent = f.released
+		}
+		f.add(agent, fmt.Sprint("--zone=zone-", n%3))
 	}
 	machines, first := f.machines, f.machines[0]
-	released := f.add(f.released, "--zone=zone-2")
-	for _, m := range f.machines {
+	unprepared := f.add(bin, "--zone=zone-2")
+	for _, m := range machines {
 		m.awaitEnvoy(f.oldest)
 		m.install(f.newest, "", "")
 	}
-	untouched := released.awaitEnvoy(f.oldest)
+	untouched := unprepared.awaitEnvoy(f.oldest)
 	stopLoad := f.load(f.machines...)
 
-	t.Log("A released agent is named as not ready.")
-	testkit.Eventually(t, "only the released agent is not ready", func() error {
+	t.Log("A machine without the new Envoy is named as not ready.")
+	testkit.Eventually(t, "only that machine is not ready", func() error {
 		err := f.startUpgrade()
 		if err == nil {
 			t.Fatal("the upgrade started")
 		}
-		if strings.Count(err.Error(), "edge-") != 1 || !strings.Contains(err.Error(), released.id+": its ecp-agent is too old") {
+		if strings.Count(err.Error(), "edge-") != 1 || !strings.Contains(err.Error(), unprepared.id+": its installed Envoy is") {
 			return err
 		}
 		return nil
@@ -122,8 +126,8 @@ func TestFleetUpgradeFailsNoRequest(t *testing.T) {
 	for _, m := range machines {
 		m.awaitEnvoy(f.oldest)
 	}
-	if got := released.awaitEnvoy(f.oldest); got.PID != untouched.PID {
-		t.Errorf("the released agent's Envoy was replaced: %+v", got)
+	if got := unprepared.awaitEnvoy(f.oldest); got.PID != untouched.PID {
+		t.Errorf("the unprepared machine's Envoy was replaced: %+v", got)
 	}
 	if failures := stopLoad(); len(failures) > 0 {
 		t.Errorf("requests failed: %v", failures)

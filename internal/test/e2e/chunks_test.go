@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
-	"github.com/org/envoy-control-plane/internal/test/internal/releases"
 	"github.com/org/envoy-control-plane/internal/test/local"
 	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
@@ -21,7 +20,7 @@ import (
 func TestLargeRouteConfiguration(t *testing.T) {
 	// Not parallel: its large writes need enough CPU to finish within the API's timeouts.
 	c, k := newCluster(t, 3, local.TestDatabase(t)), newKubernetesDirectory(t)
-	c.options[2].Bin = filepath.Join(pinnedBin(t, releases.BeforeSites), "envoy-control-plane")
+	c.options[2].Bin = filepath.Join(releasedBin(t), "envoy-control-plane")
 	c.start()
 	var routes strings.Builder
 	for i := range 700 {
@@ -67,7 +66,7 @@ func TestLargeRouteConfiguration(t *testing.T) {
 	change(4)
 	backup := filepath.Join(t.TempDir(), "backup")
 	c.ecpctl(0, "", "backup", backup, "--verify")
-	// Four revisions and their events have this route, and those after the upgrade share it.
+	// Four revisions and their events have this route, and they share its chunk.
 	if n := strings.Count(readText(t, backup), "\x05/r250"); n == 0 || n >= 8 {
 		t.Errorf("the backup has %d copies of a route", n)
 	}

@@ -35,10 +35,27 @@ func TestPrintedCommands(t *testing.T) {
 	if !onDefaultPorts(t, "pebble", "registries", "kubernetes") {
 		return
 	}
-	r := newReader(t, bin, bin)
+	r := newReader(t, bin)
 	r.tryAll(inText("dev", "", strings.Split(r.dev.said.String(), "\n"))) // before the guide replaces dev's source
 	r.followRegistries()
-	all := slices.Concat(inMarkdown(t, readme), inGuides(t, "../../../docs"), inGuides(t, "../../../deploy"))
+	all := inManual(t, "../../..")
+	for _, program := range []string{"ecpctl", "envoy-control-plane"} {
+		help := r.inHelp(program)
+		if len(help) == 0 {
+			t.Fatalf("found no command in the help of %s", program)
+		}
+		all = append(all, help...)
+	}
+	r.tryAll(all)
+}
+
+// inManual returns the commands in the documents of a source tree, except those that other tests run.
+func inManual(t *testing.T, root string) []printed {
+	t.Helper()
+	all := slices.Concat(inMarkdown(t, root+"/README.md"), inGuides(t, root+"/docs"), inGuides(t, root+"/deploy"))
+	for i := range all { // the rules below name each guide by its path in this checkout
+		all[i].where = "../../.." + strings.TrimPrefix(all[i].where, root)
+	}
 	// The code blocks of these guides have their own tests: TestPrintedCommandsOf... in this package,
 	// TestQuickStart and TestRealNode in internal/test/kubernetes, and internal/test/compose.
 	walkthroughs := []string{
@@ -57,14 +74,7 @@ func TestPrintedCommands(t *testing.T) {
 	if len(all) == 0 {
 		t.Fatal("found no command in the documents")
 	}
-	for _, program := range []string{"ecpctl", "envoy-control-plane"} {
-		help := r.inHelp(program)
-		if len(help) == 0 {
-			t.Fatalf("found no command in the help of %s", program)
-		}
-		all = append(all, help...)
-	}
-	r.tryAll(all)
+	return all
 }
 
 // tryAll runs commands in their order, but those that delete something last.
@@ -360,25 +370,23 @@ type reader struct {
 	authority *local.Pebble
 	// registries are pairs of addresses in the guides and those of real servers.
 	registries []string
-	// nodesBin is the folder with the program of the nodes.
-	nodesBin string
-	dir      string
-	env      []string
+	dir        string
+	env        []string
 	// tried has the commands that were run.
 	tried map[string]bool
 }
 
-// newReader starts the nodes of one directory, for a reader who has the ecpctl of another one. Call
+// newReader starts the nodes, for a reader who has the ecpctl in the directory tools. Call
 // onDefaultPorts first.
-func newReader(t *testing.T, nodes, tools string) *reader {
-	r := &reader{dir: t.TempDir(), tried: map[string]bool{}, nodesBin: nodes}
+func newReader(t *testing.T, tools string) *reader {
+	r := &reader{dir: t.TempDir(), tried: map[string]bool{}}
 	authority, err := local.StartPebble(t.Context(), local.PebbleOptions{Dir: t.TempDir(), Answers: 10000})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(authority.Kill)
 	r.authority = authority
-	dev := exec.Command(filepath.Join(nodes, "envoy-control-plane"))
+	dev := exec.Command(filepath.Join(bin, "envoy-control-plane"))
 	// A proxy counts as disconnected as soon as its stream ends, and no test may ask Let's Encrypt.
 	dev.Env = append(os.Environ(), "PROXY_GRACE=0s", "ACME_DIRECTORIES="+authority.Directory)
 	r.dev = runDevAt(t, 0, dev, "--nodes", "5", "--envoys", "2")
@@ -411,7 +419,7 @@ func newReader(t *testing.T, nodes, tools string) *reader {
 		t.Fatal(err)
 	}
 	r.env = slices.Concat(dev.Env, []string{
-		"HOME=" + r.dir, "PATH=" + r.dir + ":" + nodes + ":" + os.Getenv("PATH"), "ECP_SERVER=" + r.servers(),
+		"HOME=" + r.dir, "PATH=" + r.dir + ":" + bin + ":" + os.Getenv("PATH"), "ECP_SERVER=" + r.servers(),
 		"JWT_SECRET=" + strings.Repeat("s", 32), "ENVOY_BIN=" + envoy, "XDG_CONFIG_HOME=" + filepath.Join(r.dir, ".config"),
 	})
 	r.stoppedNode()
@@ -424,7 +432,7 @@ func (r *reader) stoppedNode() {
 	r.t.Helper()
 	p := freePorts(r.t, 5)
 	n, err := launch.StartNode(launch.NodeOptions{
-		Bin: filepath.Join(r.nodesBin, "envoy-control-plane"), ID: "node-0", Dir: filepath.Join(r.dir, "stopped"),
+		Bin: filepath.Join(bin, "envoy-control-plane"), ID: "node-0", Dir: filepath.Join(r.dir, "stopped"),
 		Ports: launch.Ports{HTTP: p[0], Metrics: p[1], XDS: p[2], Raft: p[3], Gossip: p[4]},
 	})
 	if err != nil {

@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/org/envoy-control-plane/internal/test/internal/releases"
 )
 
 const grpcDocuments = `
@@ -28,16 +26,18 @@ metadata: {name: rest}
 spec: {parentRefs: [{name: public}], rules: [{backendRefs: [{name: web, port: 80}]}]}
 `
 
+// grpcRecord is the data directory of a node of 2b546ee0, at feature level 13, after these commands:
+//
+//	ecpctl endpoints put web 127.0.0.1:1
+//	ecpctl apply --fleet edge -f -   # with grpcDocuments
+//
+// That release let a GRPCRoute match requests of other protocols too.
+const grpcRecord = "testdata/grpc-routes.tar.gz"
+
 func TestDiffAfterTranslatorUpgrade(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1, "")
-	c.options[0].Bin = filepath.Join(pinnedBin(t, releases.BeforeSites), "envoy-control-plane")
-	c.start()
-	c.ecpctl(0, "", "endpoints", "put", "web", "127.0.0.1:1")
-	c.ecpctl(0, grpcDocuments, "apply", "--fleet", "edge", "-f", "-")
-	c.nodes[0].Kill()
-	c.options[0].Bin = filepath.Join(bin, "envoy-control-plane")
-	c.start()
+	c.startWithData(grpcRecord)
 
 	const (
 		diff    = "diff --exit-code --fleet edge -f -"

@@ -16,21 +16,19 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
 	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/namespace"
 	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
-// outdatedRecord is from a release that translated logins differently, and whose feature level has no
-// reverts in verdicts. Its fleet "policies" has a site with --auth-url and the public path /webhooks.
+// outdatedRecord is from a release that translated logins differently. Its fleet "policies" has a
+// site with --auth-url and the public path /webhooks.
 const outdatedRecord = "../released/data/20-3aeada0"
 
-// The tests make a bad change before anybody retranslates.
-func TestUpgradeRevertsBadChange(t *testing.T)          { revertsFirstChange(t, false) }
-func TestFinalizedUpgradeRevertsBadChange(t *testing.T) { revertsFirstChange(t, true) }
-
-func revertsFirstChange(t *testing.T, finalize bool) {
+// TestUpgradeRevertsBadChange makes a bad change before anybody retranslates.
+func TestUpgradeRevertsBadChange(t *testing.T) {
 	t.Parallel()
 	findEnvoy := func() error {
 		_, err := launch.FindEnvoy()
@@ -42,9 +40,6 @@ func revertsFirstChange(t *testing.T, finalize bool) {
 	}
 	serveRecordedBackend(t)
 	c, run := openOutdatedRecord(t)
-	if finalize {
-		run(0, "cluster finalize")
-	}
 	run(0, "create fleet policies --site-check rollback")
 	c.startEnvoy(bootstrap.Options{Proxy: "upgraded", Fleet: "policies", MetricsInterval: time.Second})
 
@@ -109,20 +104,29 @@ func openOutdatedRecord(t *testing.T) (c *cluster, run func(code int, line strin
 		t.Fatal(err)
 	}
 	c = newCluster(t, 1, "", "--secrets-key-file", filepath.Join(record, "test-secrets.key"))
-	node := &c.options[0]
-	node.Env = []string{"ACME_DIRECTORIES=https://127.0.0.1:1/unused", "SOURCE_NETWORKS=", "JWT_SECRET=of-a-test-and-not-that-of-the-recorded-node"}
-	if err := os.MkdirAll(node.Dir, 0o750); err != nil {
-		t.Fatal(err)
-	}
-	unpack := exec.CommandContext(t.Context(), "tar", "-xzf", filepath.Join(record, "data.tar.gz"), "-C", node.Dir)
-	if out, err := unpack.CombinedOutput(); err != nil {
-		t.Fatalf("unpack the record: %v\n%s", err, out)
-	}
-	c.start()
+	c.options[0].Env = []string{"ACME_DIRECTORIES=https://127.0.0.1:1/unused", "SOURCE_NETWORKS=", "JWT_SECRET=of-a-test-and-not-that-of-the-recorded-node"}
+	c.startWithData(filepath.Join(record, "data.tar.gz"))
 	run = func(code int, line string) string {
 		t.Helper()
 		return c.ecpctl(code, "", append(strings.Fields(line), "--token-file", filepath.Join(record, "test-token"))...)
 	}
 	run(0, "cluster read-only off")
 	return c, run
+}
+
+// startWithData starts a cluster of one node from the archive of an old data directory, and waits
+// until it has risen to the floor of the feature levels.
+func (c *cluster) startWithData(archive string) {
+	c.t.Helper()
+	dir := c.options[0].Dir
+	if err := os.MkdirAll(dir, 0o750); err != nil {
+		c.t.Fatal(err)
+	}
+	if out, err := exec.CommandContext(c.t.Context(), "tar", "-xzf", archive, "-C", dir).CombinedOutput(); err != nil {
+		c.t.Fatalf("unpack %s: %v\n%s", archive, err, out)
+	}
+	c.start()
+	testkit.Until(c.t, "the cluster has reached the floor", func() bool {
+		return c.metric(0, "ecp_feature_level") >= fsm.FloorLevel
+	})
 }

@@ -45,12 +45,6 @@ func ReleasedBinaries(ctx context.Context) (string, error) {
 // and ecpctl. It builds them once from the Git history and keeps them in the user's cache
 // directory.
 func Released(ctx context.Context, commit string) (string, error) {
-	return ReleasedPrograms(ctx, commit)
-}
-
-// ReleasedPrograms is like [Released], but builds only the named programs, such as ecpctl. Without
-// names, it builds all. The directory can hold other programs too.
-func ReleasedPrograms(ctx context.Context, commit string, programs ...string) (string, error) {
 	root, ok := checkout.Root()
 	if !ok {
 		return "", errors.New("earlier versions are built in a checkout only")
@@ -67,11 +61,6 @@ func ReleasedPrograms(ctx context.Context, commit string, programs ...string) (s
 	if _, err := os.Stat(home); err == nil {
 		return home, nil
 	}
-	// A selection has its own directory, because every checkout expects all programs in the plain one.
-	home = strings.Join(append([]string{home}, programs...), "+")
-	if _, err := os.Stat(home); err == nil {
-		return home, nil
-	}
 	if err := os.MkdirAll(all, 0o755); err != nil {
 		return "", err
 	}
@@ -85,14 +74,14 @@ func ReleasedPrograms(ctx context.Context, commit string, programs ...string) (s
 	if _, err := os.Stat(home); err == nil {
 		return home, nil
 	}
-	if err := buildReleased(ctx, root, full, home, programs); err != nil {
+	if err := buildReleased(ctx, root, full, home); err != nil {
 		return "", fmt.Errorf("build commit %s: %w", commit, err)
 	}
 	return home, nil
 }
 
 // buildReleased creates home only when all commands are there.
-func buildReleased(ctx context.Context, root, commit, home string, programs []string) error {
+func buildReleased(ctx context.Context, root, commit, home string) error {
 	source, err := os.MkdirTemp(filepath.Dir(home), ".build-")
 	if err != nil {
 		return err
@@ -105,11 +94,8 @@ func buildReleased(ctx context.Context, root, commit, home string, programs []st
 	for _, pkg := range []string{"main", module + "/cmd/build", module + "/internal/build"} {
 		names += fmt.Sprintf(" -X %[1]s.version=%[2]s -X %[1]s.commit=%[3]s", pkg, commit[:7], commit)
 	}
-	if len(programs) == 0 {
-		programs = shippedPrograms(ctx, root, commit)
-	}
 	var commands []string
-	for _, program := range programs {
+	for _, program := range shippedPrograms(ctx, root, commit) {
 		commands = append(commands, "./cmd/"+program)
 	}
 	for _, c := range [][]string{

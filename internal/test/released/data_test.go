@@ -293,9 +293,20 @@ func (n *opened) ask(ctx context.Context, method, path, body string) ([]byte, er
 	return []byte(`{"items": [` + strings.Join(events, ",") + `]}`), nil
 }
 
-// finalize raises the feature level to that of this version.
+// finalize waits until the node has risen to the floor, which needs no request, and then raises the
+// feature level to that of this version.
 func (n *opened) finalize(t *testing.T) {
 	t.Helper()
+	testkit.Eventually(t, "the cluster reaches the floor", func() error {
+		answer, err := n.ask(t.Context(), http.MethodGet, "/api/v1/cluster", "")
+		if err != nil {
+			return err
+		}
+		if level, _ := parse(t, answer)["feature_level"].(float64); level < fsm.FloorLevel {
+			return fmt.Errorf("the feature level is %v", level)
+		}
+		return nil
+	})
 	if n.record.level == fsm.SupportedLevel {
 		return
 	}

@@ -1,10 +1,8 @@
 package released
 
 import (
-	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -21,11 +19,7 @@ func Check(t testkit.TB, file string, facts []string) {
 	if err != nil && !os.IsNotExist(err) {
 		t.Fatalf("%v", err)
 	}
-	exceptions, err := readExceptions(filepath.Join(filepath.Dir(file), "exceptions.txt"), filepath.Base(file))
-	if err != nil {
-		t.Fatalf("%v", err)
-	}
-	found := compare(recorded, facts, exceptions)
+	found := compare(recorded, facts)
 	if os.Getenv("ECP_GENERATE") != "" && len(found.added) > 0 {
 		all := slices.Sorted(slices.Values(slices.Concat(recorded, found.added)))
 		if err := os.WriteFile(file, []byte(strings.Join(all, "\n")+"\n"), 0o644); err != nil { //nolint:gosec // a file of the repository
@@ -34,7 +28,9 @@ func Check(t testkit.TB, file string, facts []string) {
 		found.added = nil
 	}
 	if len(found.broken) > 0 {
-		t.Fatalf("programs rely on what released versions promise in %s:\n  %s\nKeep it. If it must break, give the reason in exceptions.txt beside that file.",
+		t.Fatalf("programs rely on the released interface in %s:\n  %s\n"+
+			"If the break is deliberate, delete each line that is gone from that file, add each new one, "+
+			"and add an upgrade step to CHANGELOG.md.",
 			file, strings.Join(found.broken, "\n  "))
 	}
 	if len(found.added) > 0 {
@@ -48,13 +44,13 @@ type comparison struct {
 	added  []string // facts that are not recorded
 }
 
-func compare(recorded, facts []string, exceptions map[string]bool) comparison {
+func compare(recorded, facts []string) comparison {
 	var c comparison
 	today, old := setOf(facts), setOf(recorded)
 	subjects := map[string]bool{}
 	for _, line := range recorded {
 		subjects[subject(line)] = true
-		if !today[line] && !isNeed(line) && !exceptions[line] {
+		if !today[line] && !isNeed(line) {
 			c.broken = append(c.broken, "gone: "+line)
 		}
 	}
@@ -62,16 +58,11 @@ func compare(recorded, facts []string, exceptions map[string]bool) comparison {
 		if old[line] {
 			continue
 		}
-		if isNeed(line) && subjects[subject(line)] && !exceptions[line] && !weaker(line, recorded) {
+		if isNeed(line) && subjects[subject(line)] && !weaker(line, recorded) {
 			c.broken = append(c.broken, "new: "+line)
 			continue
 		}
 		c.added = append(c.added, line)
-	}
-	for _, line := range slices.Sorted(maps.Keys(exceptions)) {
-		if broken := old[line] && !today[line] || isNeed(line) && today[line]; !broken {
-			c.broken = append(c.broken, "exceptions.txt names a line that is not broken: "+line)
-		}
 	}
 	return c
 }
@@ -115,30 +106,6 @@ func readRecord(file string) ([]string, error) {
 		return nil, err
 	}
 	return strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' || r == '\r' }), nil
-}
-
-// readExceptions returns the exceptions of a record. Each is a line "RECORD: LINE", with the reason indented below it.
-func readExceptions(file, record string) (map[string]bool, error) {
-	lines, err := readRecord(file)
-	if err != nil {
-		return nil, err
-	}
-	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, "#") })
-	out := map[string]bool{}
-	for i, line := range lines {
-		if strings.HasPrefix(line, " ") {
-			continue
-		}
-		if i+1 == len(lines) || strings.TrimSpace(lines[i+1]) == "" || !strings.HasPrefix(lines[i+1], " ") {
-			return nil, fmt.Errorf("%s: %q has no reason: write it below, indented", file, line)
-		}
-		if name, fact, ok := strings.Cut(line, ": "); !ok {
-			return nil, fmt.Errorf("%s: %q names no record, such as openapi.txt", file, line)
-		} else if name == record {
-			out[fact] = true
-		}
-	}
-	return out, nil
 }
 
 func setOf(lines []string) map[string]bool {

@@ -11,26 +11,18 @@ func TestCompare(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		facts         []string
-		except        string
 		broken, added []string
 	}{
-		"the same":                 {facts: recorded},
-		"something is gone":        {facts: recorded[1:], broken: []string{"gone: get: default 5"}},
-		"gone for a reason":        {facts: recorded[1:], except: "get: default 5"},
-		"a reason without need":    {facts: recorded, except: "get: default 5", broken: []string{"exceptions.txt names a line that is not broken: get: default 5"}},
-		"something is new":         {facts: append([]string{"del: is a command", "del: needs name"}, recorded...), added: []string{"del: is a command", "del: needs name"}},
-		"a new need":               {facts: append([]string{"get: needs name"}, recorded...), broken: []string{"new: get: needs name"}},
-		"a new need, for a reason": {facts: append([]string{"get: needs name"}, recorded...), except: "get: needs name", added: []string{"get: needs name"}},
-		"a need less":              {facts: recorded[:4]},
-		"a wider bound":            {facts: append([]string{"put limit: needs to be at most 200"}, recorded...), added: []string{"put limit: needs to be at most 200"}},
-		"a narrower bound":         {facts: append([]string{"put limit: needs to be at most 50"}, recorded...), broken: []string{"new: put limit: needs to be at most 50"}},
+		"the same":          {facts: recorded},
+		"something is gone": {facts: recorded[1:], broken: []string{"gone: get: default 5"}},
+		"something is new":  {facts: append([]string{"del: is a command", "del: needs name"}, recorded...), added: []string{"del: is a command", "del: needs name"}},
+		"a new need":        {facts: append([]string{"get: needs name"}, recorded...), broken: []string{"new: get: needs name"}},
+		"a need less":       {facts: recorded[:4]},
+		"a wider bound":     {facts: append([]string{"put limit: needs to be at most 200"}, recorded...), added: []string{"put limit: needs to be at most 200"}},
+		"a narrower bound":  {facts: append([]string{"put limit: needs to be at most 50"}, recorded...), broken: []string{"new: put limit: needs to be at most 50"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			exceptions := map[string]bool{}
-			if c.except != "" {
-				exceptions[c.except] = true
-			}
-			got := compare(recorded, c.facts, exceptions)
+			got := compare(recorded, c.facts)
 			if !slices.Equal(got.broken, c.broken) || !slices.Equal(got.added, c.added) {
 				t.Errorf("broken %q, added %q", got.broken, got.added)
 			}
