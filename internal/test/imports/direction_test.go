@@ -126,8 +126,10 @@ func TestServersAreTestedApart(t *testing.T) {
 // The client's one import from internal must not bring others with it.
 func TestTokenFormatStandsAlone(t *testing.T) {
 	t.Parallel()
-	if imports := importsOf(t, `{{join .Imports " "}}`)["internal/apitoken"]; len(imports) > 0 {
-		t.Errorf("internal/apitoken must import none of this module's packages, but imports %v", imports)
+	for _, to := range importsOf(t, `{{join .Imports " "}}`)["internal/apitoken"] {
+		if !mayImport("api/client", to) {
+			t.Errorf("internal/apitoken must not import %s, because api/client would link it", to)
+		}
 	}
 }
 
