@@ -103,7 +103,11 @@ func (t *transition) attempt(c *fsmpb.Command) (r *fsmpb.Result, refusal *Error)
 			r, refusal = nil, Refusal(CodeApplyFailed, "a mistake in this program keeps it from applying the command: %v, at %s", cause, panickedAt())
 		}
 	}()
-	if r, refusal = t.perform(c); refusal == nil && t.level >= LevelBounds && mayBeTooLarge(c) && !t.renews() {
+	r, refusal = t.perform(c)
+	if refusal == nil {
+		refusal = t.checkSafeguards(c, r)
+	}
+	if refusal == nil && t.level >= LevelBounds && mayBeTooLarge(c) && !t.renews() {
 		refusal = t.refuseGrowth(tenantOf(c))
 	}
 	return r, refusal
