@@ -137,7 +137,6 @@ func (n *Node) Diagnose(ctx context.Context) (*fsmpb.ClusterReport, map[string]d
 		withinGrace := leader != nil && !slices.Contains(leader.DownNodes, r.Id)
 		node := diagnosis.Node{
 			Restarting:    withinGrace && !isAvailable(info) && !info.GetOutOfRaft(),
-			Older:         info != nil && info.Condition == nil,
 			StateAgreedAt: states[r.Id].AgreedAt,
 			Findings:      n.stateFindings(states[r.Id]),
 		}

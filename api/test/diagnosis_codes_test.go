@@ -65,7 +65,8 @@ var problemCases = map[diagnosis.Code]problemCase{
 		x.report.Nodes[1].Reachable = true
 	}},
 	diagnosis.NotChecked: {"note", "cluster", func(x *installation) {
-		x.nodes["n2"] = diagnosis.Node{Older: true}
+		x.report.Nodes[1].Healthy = false
+		x.nodes["n2"] = diagnosis.Node{Restarting: true}
 	}},
 	diagnosis.CertificateExpires: {"warning", "cluster", func(x *installation) {
 		x.report.Nodes[1].CertificateExpiry = time.Now().Add(time.Hour).UnixNano()

@@ -2,7 +2,6 @@ package api_test
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -20,7 +19,7 @@ func TestRequestLog(t *testing.T) {
 			asked.Store(q.GetRequests().GetEntries())
 			fleet := &trafficpb.FleetRequests{Reporting: 1, Connected: 2, Entries: []*trafficpb.Request{{Status: 403, Client: "192.0.2.7"}}}
 			return []*trafficpb.Answer{{Requests: &trafficpb.RequestAnswer{Node: "n", Position: 7, Fleets: []*trafficpb.FleetRequests{fleet}}}},
-				map[string]error{"old": errors.ErrUnsupported}
+				map[string]error{"hung": context.DeadlineExceeded}
 		}
 	})
 	get := func(role, query string) *reply {
@@ -32,7 +31,7 @@ func TestRequestLog(t *testing.T) {
 	if f := asked.Load(); f.MinStatus != 400 || f.EndStatus != 500 || f.SinceMs != 60_000 || f.Limit != 100 || f.After != nil {
 		t.Errorf("asked for %v", f)
 	}
-	if log.Items[0].Client != "" || log.ReportingProxies != 1 || log.ConnectedProxies != 2 || !strings.Contains(log.Missing[0].Reason, "request log") {
+	if log.Items[0].Client != "" || log.ReportingProxies != 1 || log.ConnectedProxies != 2 || log.Missing[0].Node != "hung" {
 		t.Errorf("%+v", log)
 	}
 	get("viewer", "?client=192.0.2.7").refused(wire.CodeForbidden)

@@ -3,7 +3,6 @@ package api_test
 import (
 	"context"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -61,7 +60,7 @@ func TestSiteList(t *testing.T) {
 	r := newRig(t, withEnvoy, func(_ *rig, _ *api.Config, d *api.Deps) {
 		d.Traffic = siteTraffic(map[string][2]float64{
 			"blog.route.rest": {1, 0}, "shop.route.rest": {9, 0}, "shop.route.cart": {0, 1}, "wiki.route.rest": {1, 1},
-		}, map[string]error{"old": errors.ErrUnsupported})
+		}, map[string]error{"hung": context.DeadlineExceeded})
 	}).withFleet()
 	if empty := decoded[wire.Sites](r.get(siteListPath), 200); empty.Total != 0 {
 		t.Errorf("without a revision: %+v", empty)

@@ -2,7 +2,6 @@ package api_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -37,7 +36,7 @@ func withTraffic(_ *rig, _ *api.Config, d *api.Deps) {
 		if slices.Contains(q.Fleets, "edge") && slices.Contains(q.UnhealthyIn, "web") {
 			a.Agents = []*trafficpb.Agent{{Fleet: "edge", Proxy: "edge-1", At: 1, Hosts: []*trafficpb.UnhealthyHost{{Cluster: "web", Address: "10.0.0.5:80"}}}}
 		}
-		return []*trafficpb.Answer{a}, map[string]error{"hung": context.DeadlineExceeded, "old": errors.ErrUnsupported}
+		return []*trafficpb.Answer{a}, map[string]error{"hung": context.DeadlineExceeded}
 	}
 }
 
@@ -51,7 +50,7 @@ func TestTraffic(t *testing.T) {
 	if x.Health != wire.TrafficFailing || !strings.HasPrefix(x.Reason, "cluster web: 100% 5xx") || x.MoreClusters != 4999 ||
 		x.Clusters[1].Name != "web:1" || !slices.Equal(x.Clusters[0].SharedWith, []string{"web:1"}) ||
 		!slices.Equal(x.Listeners[0].Listeners, []string{"in"}) || x.RequestsPerSecond != 100 ||
-		len(x.Missing) != 2 || !strings.Contains(x.Missing[1].Reason, "version") {
+		len(x.Missing) != 1 || x.Missing[0].Node != "hung" {
 		t.Errorf("%+v", x)
 	}
 	if found := decoded[wire.FleetTraffic](r.get(fleetPath+"/traffic?search=C4998&window=1m"), 200); len(found.Clusters) != 1 {

@@ -58,7 +58,7 @@ func (s sender) Send(ctx context.Context, p Probe) (*Report, error) {
 	}
 	stream := s.find(ctx, p)
 	if stream == nil {
-		return nil, fmt.Errorf("%w: no proxy of the fleet is connected and suitable, or an agent or a node is too old", ErrNoResult)
+		return nil, fmt.Errorf("%w: no proxy of the fleet is connected and suitable", ErrNoResult)
 	}
 	// No other proxy is tried after a failure, because the copied cluster may have crashed Envoy.
 	answer := s.run(ctx, p, &probepb.Run{Stream: stream, Requests: requests, Optional: p.Optional})

@@ -130,9 +130,6 @@ func (k *checkup) checkNode(n *fsmpb.NodeReport, details diagnosis.Node, withLea
 		p.Severity = cmp.Or(f.Severity, p.Severity)
 		explained = explained || f.Code == diagnosis.StorageFull
 	}
-	if details.Older {
-		k.Add(diagnosis.NotChecked, subject, "its version does not report its disk space or its settings", showCluster)
-	}
 	if cause := nodeCertificateProblem(n, k.now); cause != "" {
 		k.Add(diagnosis.CertificateExpires, subject, cause, showCluster)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/diagnosis"
 )
@@ -29,8 +30,10 @@ func (k *checkup) checkUpgrade(ctx context.Context, report *fsmpb.ClusterReport,
 		k.Add(diagnosis.UpgradeUnfinished, diagnosis.Cluster(), cause, showCluster)
 		return
 	}
-	// A node that has just started may not have replayed the last finalization yet.
-	if supported > k.st.FeatureLevel() && !k.stale {
+	// A node that has just started may not have replayed the last finalization yet. Below the
+	// floor, finalizing would fail too, and the nodes report the reason as WritesStalled.
+	canFinalize := supported > k.st.FeatureLevel() && k.st.FeatureLevel() >= fsm.FloorLevel
+	if canFinalize && !k.stale {
 		cause := fmt.Sprintf("the cluster is at feature level %d, but its nodes support %d; finalizing prevents a downgrade",
 			k.st.FeatureLevel(), supported)
 		k.Add(diagnosis.UpgradeUnfinished, diagnosis.Cluster(), cause, "ecpctl cluster finalize")

@@ -2,7 +2,6 @@ package livetraffic
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -49,14 +48,7 @@ func (s *Service) Gather(ctx context.Context, q *trafficpb.Query) ([]*trafficpb.
 	answers, failed := s.deps.Traffic(ctx, q)
 	var absent []wire.MissingNode
 	for _, node := range slices.Sorted(maps.Keys(failed)) {
-		reason := "it did not respond"
-		if errors.Is(failed[node], errors.ErrUnsupported) {
-			reason = "its version does not report live traffic"
-			if q.GetRequests() != nil {
-				reason = "its version has no request log"
-			}
-		}
-		absent = append(absent, wire.MissingNode{Node: node, Reason: reason})
+		absent = append(absent, wire.MissingNode{Node: node, Reason: "it did not respond"})
 	}
 	return answers, absent
 }

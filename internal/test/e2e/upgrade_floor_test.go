@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -104,7 +105,11 @@ func TestUpgradeWithDeadMember(t *testing.T) {
 	outputHas(t, c.ecpctl(0, "", "--strong", "fleets", "list"), "edge")
 	const blocker, remedy = "node-2 is not responding", "ecpctl cluster remove"
 	outputHas(t, c.ecpctl(1, "", "create", "fleet", "refused"), blocker, remedy, "nothing was written")
-	outputHas(t, c.ecpctl(3, "", "status"), "WritesStalled", blocker, remedy)
+	status := c.ecpctl(3, "", "status")
+	outputHas(t, status, "WritesStalled", blocker, remedy)
+	if strings.Contains(status, "ecpctl cluster finalize") {
+		t.Errorf("status recommends a command that would fail:\n%s", status)
+	}
 	log, err := os.ReadFile(c.nodes[0].LogFile())
 	if err != nil {
 		t.Fatal(err)
