@@ -98,6 +98,9 @@ func TestFinalize(t *testing.T) {
 	if got := decoded[wire.Cluster](r.get("/api/v1/cluster"), 200); got.FeatureLevel != 1 {
 		t.Errorf("before: %+v", got)
 	}
+	r.node.set(func(n *node) { n.proposeErr = fsm.Refusal(fsm.CodeNotFinalized, "the command needs a higher level") })
+	r.put(readOnlyPath, `{"read_only":true}`).refused(wire.CodeNotFinalized)
+	r.node.set(func(n *node) { n.proposeErr = nil })
 	r.node.set(func(n *node) { n.clusterErr = fsm.Refusal(fsm.CodeLevelUnsupported, "n2 supports 1") })
 	r.post("/api/v1/cluster/finalize", "").refused(wire.CodeLevelUnsupported)
 	r.node.set(func(n *node) { n.clusterErr = nil })

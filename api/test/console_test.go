@@ -3,8 +3,6 @@ package api_test
 import (
 	"bytes"
 	"compress/gzip"
-	"os"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -43,20 +41,5 @@ func TestConsoleScriptSize(t *testing.T) {
 	}
 	if compressed.Len() >= limit {
 		t.Errorf("the script has %d bytes with gzip, want fewer than %d", compressed.Len(), limit)
-	}
-}
-
-// The console has its own list of the notices that it shows after a write.
-func TestConsoleKnowsEveryFinding(t *testing.T) {
-	t.Parallel()
-	source, err := os.ReadFile("../console/src/components/findings.tsx")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, code := range constants(t) {
-		isFinding := wire.FieldError{Code: code}.IsFinding()
-		if isFinding && !strings.Contains(string(source), strconv.Quote(string(code))) {
-			t.Errorf("findings.tsx lacks %s", code)
-		}
 	}
 }

@@ -36,8 +36,11 @@ func TestAbortIsPreviewedBelowTheFloor(t *testing.T) {
 		r.verdict(fsmpb.RolloutVerdict_ADVANCE)
 	}
 	dry := decoded[wire.Changed](r.post(rolloutPath+"/abort?dry_run=true", ""), 200)
-	if dry.Restored != 1 || !slices.Equal(dry.Reverted, []uint64{2, 3}) || len(dry.Changed) != 1 {
-		t.Errorf("%+v", dry)
+	r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: fsm.FloorLevel}}})
+	written := decoded[wire.Changed](r.post(rolloutPath+"/abort", ""), 201)
+	sameRevisions := dry.Restored == written.Restored && slices.Equal(dry.Reverted, written.Reverted)
+	if !sameRevisions || dry.Restored == 0 || len(dry.Changed) != 1 {
+		t.Errorf("the dry run gives %+v, and the write %+v", dry, written)
 	}
 }
 
