@@ -52,6 +52,9 @@ type transition struct {
 
 	batched bool // the current command is a Batch
 
+	// byFleetOperator means that the caller operates only some fleets. It is false below LevelSafeDefaults.
+	byFleetOperator bool
+
 	// approval is for the event of a rollout that the current command is about to move (audit.go).
 	approval fsmpb.Approval
 }
@@ -73,6 +76,7 @@ func (t *transition) command(c *fsmpb.Command) *fsmpb.Result {
 	before, emitted := t.State, len(t.events)
 	t.before, t.by, t.origin = &before, c.GetBy(), nil
 	t.approval = fsmpb.Approval_APPROVAL_UNSPECIFIED
+	t.byFleetOperator = t.level >= LevelSafeDefaults && c.GetByFleetOperator()
 	if t.level >= LevelIdentity {
 		t.origin = c.GetOrigin()
 	}

@@ -43,6 +43,11 @@ func (t *transition) putSecret(c *fsmpb.PutSecret) (*fsmpb.Result, *Error) {
 			return nil, err
 		}
 	}
+	if !exists && len(fleets) == 0 && c.Info.GetFor() == "" {
+		if err := t.checkNewSharedSecret(c.Tenant, c.Name); err != nil {
+			return nil, err
+		}
+	}
 	row := &fsmpb.Secret{
 		Tenant: c.Tenant, Name: c.Name, Sealed: c.Sealed, KeyId: c.KeyId, Hash: c.Hash,
 		Version: Version(t.index, c.Hash), Index: t.index, At: t.stamp, By: t.by, Info: c.Info, Fleets: fleets,

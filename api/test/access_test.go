@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
+	"net/http"
 	"net/netip"
 	"net/url"
 	"strings"
@@ -72,6 +73,32 @@ func TestFleetBound(t *testing.T) {
 		r.delete(secretsPath+name, "Authorization", ann).refused(wire.CodeSecretNotFound)
 	}
 	r.delete(secretsPath+"/own", "Authorization", ann).is(200)
+}
+
+func TestFleetOperatorGetsOnlyListedSecrets(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withSecret)
+	root := []string{"Authorization", mint(t, "root", "", "admin")}
+	ann := []string{"Authorization", mint(t, "ann", "default", "operator", func(c *api.Claims) { c.Fleet = "edge" })}
+	certificate := tlsSecret(selfSigned(t, x509.Certificate{DNSNames: []string{"shop.test"}}))
+	expose := func(host, secret, query string, who []string) *reply {
+		body := `{"targets":["10.0.0.1:80"],"tls":{"secret":"` + secret + `"}}`
+		return r.send(http.MethodPatch, fleetPath+"/sites/"+host+query, body, who...)
+	}
+	r.put(fleetPath, "{}", root...).is(201)
+	r.put(secretsPath+"/shared", certificate, root...).is(201)
+	r.put(secretsPath+"/listed?fleets=edge,production", certificate, root...).is(201)
+
+	expose("shop.test", "shared", "?dry_run=true", ann).refused(wire.CodeForbidden)
+	expose("shop.test", "shared", "?force=true", ann).refused(wire.CodeForbidden)
+	expose("shop.test", "listed", "", ann).is(201)
+
+	early := `{"@type":"type.googleapis.com/envoy.config.cluster.v3.Cluster","name":"early","transport_socket":{"name":"tls","typed_config":{` +
+		`"@type":"type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext","common_tls_context":{` +
+		`"tls_certificate_sds_secret_configs":[{"name":"later","sds_config":{"ads":{}}}]}}}}`
+	r.post(changePath, `{"upsert":[`+early+`]}`, ann...).is(201)
+	r.put(secretsPath+"/later", certificate, root...).refused(wire.CodeInUse)
+	r.put(secretsPath+"/later?fleets=production", certificate, root...).is(201)
 }
 
 // TestBindings: a token without a role has those of its subject and groups, and loses them at once.

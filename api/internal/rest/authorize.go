@@ -115,6 +115,9 @@ func (c *Call) PermittedFleets() []string {
 	return out
 }
 
+// isFleetOperator reports whether the caller has the route's role only for some fleets of the tenant in the path.
+func (c *Call) isFleetOperator() bool { return c.Params["tenant"] != "" && !c.HasRole("") }
+
 // IsClusterAdmin reports whether the caller may manage the control plane itself.
 func IsClusterAdmin(who fsm.Principal) bool { return who.Has(Admin, "", "") }
 

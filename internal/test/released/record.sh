@@ -497,6 +497,12 @@ if [ "$level" -ge 39 ]; then
   ecpctl endpoints put near 10.3.0.1:80
   ecpctl expose near.example.com near --no-tls --prefer zone --fleet near
 fi
+if [ "$level" -ge 41 ]; then # A fleet's operator refers to a secret.
+  ecpctl create fleet delegated
+  ecpctl secrets put delegated --cert "$work/tls.crt" --key "$work/tls.key" --fleets delegated
+  ECP_TOKEN=$(ecpctl token create --subject dora --role operator --tenant default --fleet delegated) \
+    ecpctl expose test.example.com 10.3.0.2:80 --secret delegated --fleet delegated
+fi
 as carol viewer
 if ecpctl create tenant refused; then die "a viewer may create tenants"; fi
 as alice
