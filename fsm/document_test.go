@@ -99,6 +99,7 @@ func TestAutomaticRollbackRestoresDocuments(t *testing.T) {
 	m.ok(translated(resource(fsm.TypeListener, "l", "bad"), document("Namespace/shop", "bad")))
 	m.label("still bad")
 	m.report(rejects(m.proxiesFor(4)[0], 4))
+	m.rollBackRejected()
 	m.delivers(5, 5, 5)
 	if m.listener() != "1" || m.document() != "good" {
 		t.Fatalf("listener %q, document %q", m.listener(), m.document())

@@ -83,6 +83,7 @@ func TestRejectedBeforeIgnoresDocuments(t *testing.T) {
 	m.change("2")
 	m.change("1")
 	m.report(rejects("p00", 5), rejects("p01", 5))
+	m.rollBackRejected()
 	if len(m.rollout().Rejected) == 0 {
 		t.Fatalf("%v", m.rollout())
 	}

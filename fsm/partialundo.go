@@ -10,38 +10,66 @@ import (
 	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 )
 
-// In a fleet with independent changes, a rejection undoes only the suspect, which is the rollout's last
-// revision that changed a rejected resource, and the revisions from the first one that may depend on it.
-// Documents and generated resources therefore return to a state in which they have existed together, and
-// need no translator.
+// A rejection undoes only the suspect, which is the rollout's last revision that changed a rejected
+// resource, and the revisions after it. In a fleet with independent changes, those stay up to the first one
+// that may depend on the suspect. Documents and generated resources therefore return to a state in which
+// they have existed together, and need no translator. Below LevelSafeDefaults, only such a fleet spares
+// any revision.
 //
-// No proxy has had the result, so it gets a rollout of its own. If that is rejected too, the next suspect
+// The result has not passed a rollout, so it gets one of its own. If that is rejected too, the next suspect
 // is undone.
 
-// mayUndoPartially reports whether a rejection of the running rollout may spare any revision.
-func mayUndoPartially(f *fsmpb.Fleet, r *fsmpb.Rollout) bool {
+// UndoesPartially reports whether a rejection in a fleet, which may be nil, can spare unfinished revisions.
+// The Kubernetes controller bisects its own changes, and needs a complete rollback for that.
+func (s *State) UndoesPartially(f *fsmpb.Fleet) bool {
+	if s.level < LevelSafeDefaults {
+		return rolloutstate.HasIndependentChanges(f)
+	}
+	return f != nil && !rolloutstate.IsManaged(f)
+}
+
+// MayUndoPartially reports whether a rejection of the running rollout may spare any revision.
+func (s *State) MayUndoPartially(f *fsmpb.Fleet, r *fsmpb.Rollout) bool {
 	rollsBack := r.From > 0 && !r.Strategy.GetHold()
 	hasSeveral := f.Revision > r.From+1
 	isJudged := r.State == fsmpb.Rollout_PROGRESSING // the leader does not watch a paused rollout
-	return rolloutstate.HasIndependentChanges(f) && rollsBack && hasSeveral && isJudged
+	return s.UndoesPartially(f) && rollsBack && hasSeveral && isJudged
 }
 
-// planPartialUndo returns the suspect, followed by the revisions that must be undone with it. It returns
-// nil if the history has no suspect.
-func (t *transition) planPartialUndo(f *fsmpb.Fleet, r *fsmpb.Rollout, suspects []*fsmpb.ResourceKey) []*Revision {
-	if len(suspects) == 0 || !mayUndoPartially(f, r) {
+// partialUndo is the plan for a rejection.
+type partialUndo struct {
+	suspect *Revision
+	// revisions are the ones to undo, in ascending order. They include the suspect.
+	revisions []*Revision
+	// removesProtections means that the leader must review the undo like a rollback (protection.go).
+	removesProtections bool
+}
+
+// planPartialUndo returns nil if the history has no suspect.
+func (t *transition) planPartialUndo(f *fsmpb.Fleet, r *fsmpb.Rollout, v *fsmpb.RolloutVerdict) *partialUndo {
+	if len(v.Suspects) == 0 || !t.MayUndoPartially(f, r) {
 		return nil
 	}
 	rejected := map[[2]string]bool{}
-	for _, k := range suspects {
+	for _, k := range v.Suspects {
 		rejected[[2]string{k.GetTypeUrl(), k.GetName()}] = true
 	}
 	isRejected := func(c *fsmpb.Change) bool { return rejected[[2]string{c.TypeUrl, c.Name}] }
 	unfinished := t.revisionsInEffect(f, r.From)
 	for i, rev := range slices.Backward(unfinished) {
-		if rev.Info.Revision <= r.To && slices.ContainsFunc(rev.Info.Changed, isRejected) {
-			return append([]*Revision{rev}, dependents(rev, unfinished[i+1:])...)
+		if rev.Info.Revision > r.To || !slices.ContainsFunc(rev.Info.Changed, isRejected) {
+			continue
 		}
+		plan := &partialUndo{suspect: rev, revisions: unfinished[i:]}
+		switch {
+		case v.UndoFrom > 0 && t.level >= LevelSafeDefaults:
+			first := slices.IndexFunc(unfinished, func(x *Revision) bool { return x == rev || x.Info.Revision >= v.UndoFrom })
+			plan.revisions = unfinished[first:]
+			plan.removesProtections = true
+		case rolloutstate.HasIndependentChanges(f):
+			plan.revisions = append([]*Revision{rev}, dependents(rev, unfinished[i+1:])...)
+		}
+		return plan
 	}
 	return nil
 }
@@ -96,9 +124,10 @@ func dependents(suspect *Revision, later []*Revision) []*Revision {
 	return nil
 }
 
-// failPartially applies the verdict on a rejection, for which planPartialUndo has returned undo. It returns
+// failPartially applies the verdict on a rejection, for which planPartialUndo has returned plan. It returns
 // false if the leader has yet to check some of those revisions. r must be a copy.
-func (t *transition) failPartially(f *fsmpb.Fleet, r *fsmpb.Rollout, v *fsmpb.RolloutVerdict, undo []*Revision) bool {
+func (t *transition) failPartially(f *fsmpb.Fleet, r *fsmpb.Rollout, v *fsmpb.RolloutVerdict, plan *partialUndo) bool {
+	undo := plan.revisions
 	isAllowed := v.Newest > 0
 	if isAllowed && undo[len(undo)-1].Info.Revision > v.Newest {
 		return false
@@ -108,10 +137,13 @@ func (t *transition) failPartially(f *fsmpb.Fleet, r *fsmpb.Rollout, v *fsmpb.Ro
 	if !isAllowed || !t.undoPartially(f, r, undo, cause) {
 		r.Proxy = v.Proxy
 		t.fail(f, r, cause.kind, cause.reason, !t.rejectedEarlier(r, v.Proxy))
+	} else if plan.removesProtections {
+		now, _ := t.Fleet(f.Tenant, f.Name)
+		t.putReview(now, t.reviewAfterRollback(f, r.From, cause))
 	}
-	mayBeInnocent := len(v.Suspects) > 1 || t.rejectionPrecedes(r, v.Proxy, undo[0].Info.Revision)
+	mayBeInnocent := len(v.Suspects) > 1 || t.rejectionPrecedes(r, v.Proxy, plan.suspect.Info.Revision)
 	if !mayBeInnocent {
-		t.recordRejected(undo[0], cause.reason)
+		t.recordRejected(plan.suspect, cause.reason)
 	}
 	return true
 }

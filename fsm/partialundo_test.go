@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -138,9 +139,13 @@ func TestPartialUndoNeedsTheLeadersCheck(t *testing.T) {
 func TestRejectionsThatRollBackCompletely(t *testing.T) {
 	t.Parallel()
 	for name, prepare := range map[string]func(*rolling){
-		"dependent changes": func(m *rolling) { m.configure(&fsmpb.FleetSettings{Changes: fsmpb.FleetSettings_CHANGES_DEPENDENT}) },
-		"a short history":   func(m *rolling) { m.configure(&fsmpb.FleetSettings{RevisionHistoryLimit: 2}) },
-		"a rollback":        func(m *rolling) { m.ok(rollBackTo(5)) },
+		"the controller's fleet": func(m *rolling) {
+			put := putFleet("default", "edge")
+			put.GetPutFleet().Labels = map[string]string{"ecp.internal/managed-by": "controller"}
+			m.ok(put)
+		},
+		"a short history": func(m *rolling) { m.configure(&fsmpb.FleetSettings{RevisionHistoryLimit: 2}) },
+		"a rollback":      func(m *rolling) { m.ok(rollBackTo(5)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newIndependent(t)
@@ -223,4 +228,46 @@ func TestRejectionIsRecordedOnlyAgainstItsCause(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestRejectionSparesEarlierChanges(t *testing.T) {
+	t.Parallel()
+	for script, want := range map[string]string{
+		"a b c !b":      "a y z",
+		"a b c !c":      "a b y z",
+		"a b c !a":      "y z",
+		"a b c !c !b":   "a y z",
+		"a b c !b d !d": "a y z",
+		"a r>b b !b":    "y z",
+	} {
+		for level, want := range map[uint32]string{fsm.LevelSafeDefaults: want, fsm.LevelSafeDefaults - 1: "y z"} {
+			if level < fsm.LevelSafeDefaults && strings.Count(script, "!") > 1 {
+				continue
+			}
+			t.Run(fmt.Sprint(script, " at level ", level), func(t *testing.T) {
+				m := rollingAt(t, level, 3)
+				m.play("y z")
+				m.finish()
+				m.bake()
+				m.play(script)
+				m.wantBodies(want)
+				wantCounted(t, m.state)
+			})
+		}
+	}
+}
+
+func TestLeaderExtendsAPartialUndo(t *testing.T) {
+	t.Parallel()
+	m := newIndependent(t)
+	m.play("a b c d")
+	extended := m.rejecting("c")
+	verdictOf(extended).UndoFrom = 5
+	m.ok(extended)
+	m.wantBodies("a y z")
+	if review := m.fleet().Review; review.GetFirstPending() != 8 {
+		t.Errorf("the removed protections would not be recorded: %v", review)
+	}
+	m.refused(fsm.CodeRejectedBefore, change("edge", resource(fsm.TypeCluster, "c", "c")))
+	m.play("b")
 }

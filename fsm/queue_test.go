@@ -235,6 +235,7 @@ func TestFailureBehindAQueueWithTheOldContent(t *testing.T) {
 	m.change("1")
 	m.delivers(4, 1, 0)
 	m.report(rejects(m.proxiesFor(3)[0], 3))
+	m.rollBackRejected()
 	m.delivers(5, 5, 3)
 }
 

@@ -347,6 +347,7 @@ func TestServedRevisionsAreKept(t *testing.T) {
 		t.Errorf("%v: %v, was %v", err, again.UsedBy("default"), used)
 	}
 	m.report(rejects(m.proxiesFor(6)[0], 6))
+	m.rollBackRejected()
 	if m.delivers(7, 7, 3); m.listener() != "1" {
 		t.Errorf("listener %q", m.listener())
 	}

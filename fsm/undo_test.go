@@ -28,6 +28,15 @@ func (m *rolling) rejectNewest() {
 	m.report(rejects(m.proxiesFor(newest)[0], newest))
 }
 
+// rollBackRejected applies the leader's verdict on a rejection for which it has found no suspect.
+func (m *rolling) rollBackRejected() {
+	m.t.Helper()
+	c := m.rejecting("")
+	verdictOf(c).Suspects = nil
+	verdictOf(c).Reason = "unknown cluster 'x'"
+	m.ok(c)
+}
+
 // wantOutcomes checks the outcomes from revision 1 on, also after a snapshot. A change that was undone
 // before it reached all proxies is "withdrawn".
 func (m *rolling) wantOutcomes(want ...string) {
@@ -68,7 +77,7 @@ func TestEveryUndoIsRecorded(t *testing.T) {
 			[]string{"stable", "delivered", "pending", "pending", "pending"},
 		},
 		"a rejection": {
-			(*rolling).rejectNewest,
+			(*rolling).rollBackRejected,
 			&fsmpb.Undo{Revisions: span(3, 4), Spread: 2, Cause: fsmpb.Rollout_REJECTED, Reason: "unknown cluster 'x'", Proxy: "p00"},
 			[]string{"stable", "delivered", "withdrawn by 5", "withdrawn by 5", "delivered"},
 		},

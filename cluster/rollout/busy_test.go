@@ -26,6 +26,12 @@ func addsLogin(before, after *fsm.Revision) bool {
 	})
 }
 
+func addsOnlyLogins(before, after *fsm.Revision) bool {
+	return !slices.ContainsFunc(fsm.Diff(before, after), func(c *fsmpb.Change) bool {
+		return !strings.HasPrefix(c.Name, login) || c.Op != fsmpb.Change_ADDED
+	})
+}
+
 // rejectionOf returns a proxy's NACK of a revision, or nil. It names only clusters.
 func (w *world) rejectionOf(revision uint64) *fsmpb.ProxyReport_Rejected {
 	r, _ := w.state.Revision("default", "edge", revision)
@@ -246,7 +252,8 @@ func (s *writers) check(before *fsm.State, _ *fsmpb.Command) {
 	if now.Info.RevertOf == 0 {
 		return
 	}
-	if addsLogin(now, old) {
+	complete, _ := before.Revision("default", "edge", runningIn(before).From)
+	if addsLogin(now, old) && !addsOnlyLogins(complete, now) {
 		s.t.Errorf("a partial undo has removed a login: %v", now.Info)
 	}
 	if slices.ContainsFunc(now.Info.Changed, func(c *fsmpb.Change) bool { return c.Op != fsmpb.Change_REMOVED }) {
@@ -276,6 +283,43 @@ func TestLoginBesideARejection(t *testing.T) {
 			for _, revision := range []uint64{site, protection} {
 				if got := outcomes.Of(w.state, "default", "edge", revision).Kind; got != want {
 					t.Errorf("after a rejected %s, revision %d is %s, want %s", fsm.ShortType(url), revision, got, want)
+				}
+			}
+		})
+	}
+}
+
+func TestRejectionSparesAnEarlierLogin(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		// writes has the names of clusters. Those that end in "!" are invalid.
+		writes string
+		spared int
+	}{
+		{"login1 bad! other", 1},
+		{"login1 site bad!", 2},
+		{"login1 login2!", 1},
+		{"login1 site login2!", 1},
+		{"login1 bad! login2", 1},
+		{"site login1!", 0},
+	} {
+		inWorld(t, 1, "aaa", func(w *world) {
+			var revisions []uint64
+			for name := range strings.FieldsSeq(c.writes) {
+				body := "x"
+				if strings.HasSuffix(name, "!") {
+					body = invalid
+				}
+				revisions = append(revisions, w.put(fsm.TypeCluster, name, body).Revision)
+			}
+			w.sleep(2 * time.Minute)
+			for i, revision := range revisions {
+				want := outcomes.Undone
+				if i < c.spared {
+					want = outcomes.Stable
+				}
+				if got := outcomes.Of(w.state, "default", "edge", revision).Kind; got != want {
+					t.Errorf("%s: write %d is %s, want %s", c.writes, i+1, got, want)
 				}
 			}
 		})

@@ -23,15 +23,16 @@ const (
 // HasIndependentChanges reports whether each revision of a fleet, which may be nil, is declared to be safe
 // without its neighbours.
 func HasIndependentChanges(f *fsmpb.Fleet) bool {
-	return f.GetSettings().GetChanges() == fsmpb.FleetSettings_CHANGES_INDEPENDENT && !isManaged(f)
+	return f.GetSettings().GetChanges() == fsmpb.FleetSettings_CHANGES_INDEPENDENT && !IsManaged(f)
 }
 
-func isManaged(f *fsmpb.Fleet) bool { return f.Labels[labelManagedBy] != "" }
+// IsManaged reports whether a fleet belongs to the Kubernetes controller.
+func IsManaged(f *fsmpb.Fleet) bool { return f.Labels[labelManagedBy] != "" }
 
 // AllowsQueue reports whether a fleet's revisions may wait for a rollout with a strategy. Behind a step that
 // bakes, they wait for minutes, during which proxies have only the first of two changes.
 func AllowsQueue(f *fsmpb.Fleet, s *fsmpb.Strategy) bool {
-	if isManaged(f) || s.GetPreset() == "now" {
+	if IsManaged(f) || s.GetPreset() == "now" {
 		return false
 	}
 	if slices.ContainsFunc(s.GetSteps(), (*fsmpb.StrategyStep).GetApproval) {

@@ -155,7 +155,7 @@ func (w *watch) cannotConverge(status *wire.FleetStatus) bool {
 	return !status.Undone.Delivered || w.failedRollout(w.s.node.State()) != nil
 }
 
-// endsWithRejection reports whether a status has a rejection that cannot be that of another, independent change.
+// endsWithRejection reports whether a status has a rejection that cannot be that of another change.
 func (w *watch) endsWithRejection(status *wire.FleetStatus) bool {
 	if status.Proxies.Rejected == 0 {
 		return false

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"strings"
 
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"google.golang.org/protobuf/proto"
@@ -26,6 +27,23 @@ func Protects(before, after *fsm.Revision) bool {
 	}
 	gained := LostProtections(after, before)
 	return len(gained.Items) > 0 || gained.Incomplete != ""
+}
+
+// OnlyProtects reports whether the revision after differs from the revision before only by new
+// SecurityPolicies, which take no protection away. It reports false if it cannot tell.
+func OnlyProtects(before, after *fsm.Revision) bool {
+	changes := fsm.Diff(before, after)
+	isOther := func(c *fsmpb.Change) bool {
+		if c.TypeUrl == fsm.TypeDocument {
+			return c.Op != fsmpb.Change_ADDED || !strings.HasPrefix(c.Name, "SecurityPolicy/")
+		}
+		return !before.IsGenerated(c.Name) || !after.IsGenerated(c.Name)
+	}
+	if slices.ContainsFunc(changes, isOther) {
+		return false
+	}
+	lost := LostProtections(before, after) // a route's new policy can replace that of its Gateway
+	return len(lost.Items) == 0 && lost.Incomplete == ""
 }
 
 // RemovedProtections returns the result of [LostProtections] in the form in which a fleet records it. A

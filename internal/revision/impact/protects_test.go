@@ -43,6 +43,23 @@ func TestProtects(t *testing.T) {
 	}
 }
 
+func TestOnlyProtects(t *testing.T) {
+	const site, allow = `a.test targets: ["10.0.0.5:80"]` + plain, ", allow: [10.0.0.0/8]"
+	for _, c := range []struct {
+		name, before, after string
+		want                bool
+	}{
+		{"an allow list", site, site + allow, true},
+		{"another allow list", site + allow, site + ", allow: [0.0.0.0/1]", false},
+		{"no allow list", site + allow, site, false},
+		{"an allow list and another backend", site, strings.Replace(site, ":80", ":81", 1) + allow, false},
+	} {
+		if got := OnlyProtects(revisionOf(t, c.before), revisionOf(t, c.after)); got != c.want {
+			t.Errorf("%s: got %t", c.name, got)
+		}
+	}
+}
+
 func TestRemovedProtectionKeepsItsKey(t *testing.T) {
 	const site = `a.test targets: ["10.0.0.5:80"]` + plain
 	removed := RemovedProtections(revisionOf(t, site+", allow: [10.0.0.0/8], rate_limit: 9/s"), revisionOf(t, site))

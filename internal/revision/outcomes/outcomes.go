@@ -85,15 +85,18 @@ func MayHaveChanged(st *fsm.State, tenant, fleet string, since uint64) bool {
 	return len(undos) > 0 || !complete
 }
 
-// MaySurviveRejection reports whether a revision is among the independent changes of a rollout in progress.
-// A rejection of that rollout may then undo only other changes.
+// MaySurviveRejection reports whether a revision is among the changes of a rollout in progress whose
+// rejection may undo only the others.
 func MaySurviveRejection(st *fsm.State, tenant, fleet string, revision uint64) bool {
 	f, _ := st.Fleet(tenant, fleet)
-	if !rolloutstate.HasIndependentChanges(f) || revision <= f.GetProof().GetSpread() {
+	if !st.UndoesPartially(f) || revision <= f.GetProof().GetSpread() {
 		return false
 	}
 	r, _ := st.RunningRollout(f)
-	return r.GetFrom() > 0 && rolloutstate.IsProgressing(r)
+	if r.GetFrom() == 0 || !rolloutstate.IsProgressing(r) {
+		return false
+	}
+	return rolloutstate.HasIndependentChanges(f) || st.MayUndoPartially(f, r)
 }
 
 // undosAfter returns the later revisions that undo any others, oldest first. complete is false if one

@@ -5,6 +5,7 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -117,8 +118,17 @@ func runDeployJobs(t *testing.T, f *edgeFleet, changes string) {
 			})
 		}
 		writers.Wait()
+		spareEarlierJobs(jobs[len(jobs)-10:])
 		for _, job := range jobs {
 			testkit.Eventually(t, "the outcome of "+job.cluster+" agrees with the proxies", func() error { return job.check(t, f) })
 		}
+	}
+}
+
+// spareEarlierJobs expects the jobs of a round that precede its first bad one to survive.
+func spareEarlierJobs(round []*deployJob) {
+	for _, job := range round {
+		isSpared := !slices.ContainsFunc(round, func(other *deployJob) bool { return other.bad && other.revision <= job.revision })
+		job.mustSurvive = job.mustSurvive || isSpared
 	}
 }
