@@ -28,7 +28,7 @@ func (c *Client) GetFleet(ctx context.Context, name string) (*wire.Fleet, error)
 	return fetch[wire.Fleet](ctx, c, c.ofTenant("fleets", name), nil)
 }
 
-// PutFleet creates a fleet or replaces its labels and settings.
+// PutFleet creates a fleet or replaces its labels, and its settings unless they are nil.
 func (c *Client) PutFleet(ctx context.Context, name string, in wire.FleetPut) (*wire.FleetWritten, error) {
 	return send[wire.FleetWritten](ctx, c, http.MethodPut, c.ofTenant("fleets", name), nil, in)
 }

@@ -64,3 +64,24 @@ func TestPutResetsTheHistoryLimitAndTheStrategy(t *testing.T) {
 		t.Errorf("the fleet has %+v, want %+v", got, want)
 	}
 }
+
+func TestPutWithoutSettingsKeepsThem(t *testing.T) {
+	t.Parallel()
+	r := newRolling(t)
+	r.send(http.MethodPatch, fleetPath, `{"labels":{"a":"1"},"settings":{"strategy":"canary","revision_history_limit":7}}`).is(200)
+	for _, body := range []string{`{"labels":{"b":"2"}}`, `{}`, ""} {
+		written := decoded[wire.FleetWritten](r.put(fleetPath, body), 200)
+		stored := decoded[wire.Fleet](r.get(fleetPath), 200)
+		for _, s := range []wire.FleetSettings{written.Settings, stored.Settings} {
+			if s.Strategy == nil || s.RevisionHistoryLimit != 7 {
+				t.Errorf("after a PUT of %q, the settings are %+v", body, s)
+			}
+		}
+		if stored.Labels["a"] != "" {
+			t.Errorf("a PUT of %q has kept the labels %v", body, stored.Labels)
+		}
+	}
+	if s := decoded[wire.FleetWritten](r.put(fleetPath, `{"settings":{}}`), 200).Settings; s.Strategy != nil || s.RevisionHistoryLimit != 0 {
+		t.Errorf("empty settings have left %+v", s)
+	}
+}

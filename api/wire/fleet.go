@@ -82,7 +82,7 @@ type FleetWritten struct {
 }
 
 // FleetPut creates or updates a fleet; labels and settings replace the old
-// ones.
+// ones. Without Settings, the fleet keeps its own.
 type FleetPut struct {
 	Labels   map[string]string `json:"labels,omitempty"`
 	Settings *FleetSettings    `json:"settings,omitempty"`

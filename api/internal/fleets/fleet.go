@@ -162,6 +162,9 @@ func (s *Service) writeFleet(c *rest.Call, raw []byte, command *fsmpb.PutFleet) 
 	if err := decodeFleet(raw, command); err != nil {
 		return nil, err
 	}
+	if err := s.keepOmittedSettings(c, command); err != nil {
+		return nil, err
+	}
 	_, exists := s.node.State().Fleet(command.Tenant, command.Name)
 	omitted := command.GetSettings().GetSiteCheck() == 0
 	// The controller's fleets only report, because Kubernetes applies routes and Deployments in any order.
@@ -190,6 +193,22 @@ func (s *Service) writeFleet(c *rest.Call, raw []byte, command *fsmpb.PutFleet) 
 		Name: command.Name, Tenant: command.Tenant, Revision: r.GetRevision(), Index: r.GetIndex(),
 		Labels: rest.LabelsJSON(labels), Settings: settingsJSON(settings), Unchanged: r.GetUnchanged(),
 	}}, nil
+}
+
+// keepOmittedSettings makes a PUT without settings keep those of an existing fleet. A script that repeats
+// the PUT with which it created the fleet would otherwise erase a strategy that requires approval.
+func (s *Service) keepOmittedSettings(c *rest.Call, command *fsmpb.PutFleet) error {
+	if command.Keep != nil || command.Settings != nil {
+		return nil
+	}
+	st, err := s.node.ConfirmedState(c.Ctx)
+	if err != nil {
+		return err
+	}
+	if _, exists := st.Fleet(command.Tenant, command.Name); exists {
+		command.Keep = &fsmpb.KeepFleet{RevisionHistoryLimit: true, Strategy: true}
+	}
+	return nil
 }
 
 // settingsAfterPut returns the settings that a PUT has requested, and the stored values of those that
