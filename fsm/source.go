@@ -114,7 +114,8 @@ func (t *transition) deleteSource(c *fsmpb.DeleteSource) (*fsmpb.Result, *Error)
 // revision in service needs, unless force is set.
 func (t *transition) unfollow(source *fsmpb.Source, services []string, keep, force bool) *Error {
 	var needed map[string]string
-	if !keep && !force && len(services) > 0 {
+	leavesEmptyList := force && t.level >= LevelSafeDefaults
+	if !keep && (!force || leavesEmptyList) && len(services) > 0 {
 		needed = t.needers(source.Tenant)
 	}
 	var changed []*fsmpb.DiscoveredService
@@ -126,10 +127,14 @@ func (t *transition) unfollow(source *fsmpb.Source, services []string, keep, for
 		}
 		all := portionsOf(row)
 		rest := without(all, source.Name)
-		if by := needed[service]; by != "" && HasEndpoints(body) && !hasOthers(all, source.Name) {
+		by := needed[service]
+		losesAll := by != "" && HasEndpoints(body) && !hasOthers(all, source.Name)
+		switch {
+		case losesAll && !force:
 			return Refusal(CodeInUse, "%s needs the endpoints of service %q, which only the source %q has found", by, service, source.Name)
-		}
-		if keep {
+		case losesAll && len(rest) == 0: // in delta xDS, Envoy would keep sending traffic to removed endpoints
+			rest = t.adopt(nil, appendBytesField(nil, assignmentName, []byte(service)))
+		case keep:
 			rest = t.adopt(rest, t.markDiscovered(service, body))
 		}
 		if err := t.storePortions(source.Tenant, service, rest); err != nil {

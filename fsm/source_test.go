@@ -196,7 +196,7 @@ func TestDeletedSources(t *testing.T) {
 	m.ok(putSource("a", "web"))
 	m.serves("api", "-")
 	m.ok(deleteSource("a", false, true))
-	m.serves("web", "-")
+	m.serves("web", "") // an empty list stops the traffic
 	m.refused(fsm.CodeSourceNotFound, deleteSource("a", false, true))
 
 	m = prepared()

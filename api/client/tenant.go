@@ -69,7 +69,7 @@ func (c *Client) TryEndpoints(
 }
 
 // DeleteEndpoints deletes a service's endpoints. While a currently served revision references them,
-// force is required.
+// force is required, and an empty list remains.
 func (c *Client) DeleteEndpoints(ctx context.Context, service string, force bool) (*wire.Deleted, error) {
 	return c.delete(ctx, c.ofTenant("endpoints", service), flag(force))
 }

@@ -78,23 +78,29 @@ func TestEmptiedServices(t *testing.T) {
 	if w := decoded[wire.EndpointsWritten](r.post(shopPath+"/rollback", `{"to":1}`), 200); w.Warnings != nil || w.RollbackTo != 0 {
 		t.Errorf("back to 1: %+v", w)
 	}
-	deleted := strings.ReplaceAll(emptied, "left", "left in the control plane, but proxies that use delta xDS (the default) keep sending "+
-		"traffic to the last endpoints until they restart; to stop it, run: ecpctl endpoints put shop --empty --tenant default")
-	if d := decoded[wire.Deleted](r.delete(shopPath+"?force=true"), 200); d.Warnings == nil || details(*d.Warnings) != deleted || d.RollbackTo != 5 {
-		t.Errorf("deleted: %+v", d)
+	for range 2 {
+		d := decoded[wire.Deleted](r.delete(shopPath+"?force=true"), 200)
+		if d.Warnings == nil || details(*d.Warnings) != emptied || d.RollbackTo != 5 {
+			t.Errorf("deleted: %+v", d)
+		}
+		r.get(shopPath).is(200) // an empty list stops the traffic
 	}
 	if got := versionsAt(r, shopPath); got != "5:2 4:0 3:0 2:0 1:2" {
 		t.Errorf("history: %s", got)
 	}
+	r.post(shopPath+"/rollback", "").is(200)
+
 	const services = "/api/v1/tenants/default/endpoints"
-	if list := decoded[wire.List[wire.Endpoints]](r.get(services+"?deleted=true"), 200); len(list.Items) != 1 || list.Items[0].Service != "shop" {
+	putAddresses(r, "unused", "", "10.0.0.5:80").is(201)
+	r.delete(services + "/unused?force=true").is(200)
+	if list := decoded[wire.List[wire.Endpoints]](r.get(services+"?deleted=true"), 200); len(list.Items) != 1 || list.Items[0].Service != "unused" {
 		t.Errorf("deleted services: %+v", list)
 	}
-	r.post(shopPath+"/rollback", "").is(201)
 	used := []wire.Use{{Fleet: "edge", Type: "cluster", Name: "web"}, {Fleet: "mesh", Type: "cluster", Name: "cart"}}
 	if list := decoded[wire.List[wire.Endpoints]](r.get(services+"?used_by=true"), 200); len(list.Items) != 1 || !slices.Equal(list.Items[0].UsedBy, used) {
 		t.Errorf("used by: %+v", list)
 	}
+	r.post(services+"/unused/rollback", "").is(201)
 	if list := decoded[wire.List[wire.Endpoints]](r.get(services+"?deleted=true"), 200); len(list.Items) != 0 {
 		t.Errorf("deleted services: %+v", list)
 	}

@@ -209,7 +209,7 @@ func TestOutputNamesTheContext(t *testing.T) {
 	typed(t, "ECP_TENANT=other --context prod endpoints delete web --force").exits(cli.ExitFailed).complains(named)
 	typed(t, "endpoints rollback web").exits(cli.ExitDone)
 	typed(t, "ECP_TENANT=other --context prod endpoints delete web --force").
-		complains("to roll back: ecpctl --context prod endpoints rollback web --to 2\n")
+		complains("to roll back: ecpctl --context prod endpoints rollback web --to 3\n")
 	typed(t, "--context prod expose a.example.com 10.0.0.1:80 --fleet other --no-tls").prints(": ecpctl --context prod explain ")
 }
 

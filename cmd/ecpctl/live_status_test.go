@@ -96,16 +96,15 @@ func TestWaitFailsOnlyForItsOwnRejection(t *testing.T) {
 	}
 }
 
-func TestDeletedEndpointsStillGetTraffic(t *testing.T) {
+func TestDeletedEndpointsGetNoTraffic(t *testing.T) {
 	t.Parallel()
 	const explain, kept = "explain https://shop.test/", "keep sending traffic"
 	p := shopWithProxy(t)
-	said := p.run("", "endpoints delete web --force").exits(cli.ExitDone).complains(kept).stderr
-	p.run("", explain).prints(kept, "endpoints put web --empty").omits("responds with 503")
-	p.runAdvice(said, "to stop it, run:")
-	p.run("", explain).prints("responds with 503").omits(kept)
-	p.run("", "endpoints delete web --force").exits(cli.ExitDone).omits(kept)
-	p.run("", explain).prints("responds with 503")
+	for range 2 {
+		p.run("", "endpoints delete web --force").exits(cli.ExitDone).omits(kept)
+		p.run("", explain).prints("responds with 503").omits(kept)
+	}
+	p.run("", "endpoints put web --empty").exits(cli.ExitDone)
 	for _, rest := range []string{"", "web 10.0.0.5:80", "-f -"} {
 		p.writesNothing("", "endpoints put --empty "+rest).complains("--empty needs a service")
 	}

@@ -38,10 +38,8 @@ func TestRevertCommand(t *testing.T) {
 func TestStrictRevert(t *testing.T) {
 	t.Parallel()
 	x := newExposeTest(t)
-	x.run("endpoints put web 10.0.0.5:80").exits(cli.ExitDone)
 	x.run("expose a.test web --no-tls").exits(cli.ExitDone)
 	x.run("expose a.test 10.0.0.5:81 --no-tls").exits(cli.ExitDone)
-	x.run("endpoints delete web --force").exits(cli.ExitDone)
 	for _, line := range []string{"revert 2 --strict", "revert 2 --strict --dry-run"} {
 		x.run(line).exits(cli.ExitFailed).complains(`service "web" has no endpoints`, "nothing was written")
 	}

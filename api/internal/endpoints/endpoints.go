@@ -230,25 +230,54 @@ func (s *Service) deleteEndpoints(c *rest.Call) (*rest.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	command := &fsmpb.DeleteEndpoints{Tenant: c.Param("tenant"), Service: c.Param("service"), Force: force}
-	r, err := s.node.Propose(c, nil, &fsmpb.Command{Op: &fsmpb.Command_DeleteEndpoints{DeleteEndpoints: command}})
+	tenant, service := c.Param("tenant"), c.Param("service")
+	command := &fsmpb.Command{Op: &fsmpb.Command_DeleteEndpoints{
+		DeleteEndpoints: &fsmpb.DeleteEndpoints{Tenant: tenant, Service: service},
+	}}
+	if force {
+		if command, err = s.forceDeletion(c, command); err != nil {
+			return nil, err
+		}
+	}
+	r, err := s.node.Propose(c, nil, command)
 	if err != nil {
 		return nil, err
 	}
 	out := wire.Deleted{Index: r.GetIndex()}
 	after := s.node.StateAfter(c, r)
-	if row, _ := after.Endpoints(command.Tenant, command.Service); fsm.HasEndpoints(row.GetBody()) {
+	if row, _ := after.Endpoints(tenant, service); fsm.HasEndpoints(row.GetBody()) {
 		return &rest.Response{Body: out}, nil // sources still supply the service
 	}
-	if warnings, back := emptiedBy(c, after, command.Tenant, command.Service); warnings != nil {
-		if fleetstate.OutlivesDeletion(after, command.Tenant, command.Service) {
-			for i := range warnings {
-				warnings[i].Detail += " in the control plane, but " + fleetstate.DeletionAdvice(command.Tenant, command.Service)
-			}
-		}
+	if warnings, back := emptiedBy(c, after, tenant, service); warnings != nil {
 		out.Warnings, out.RollbackTo = &warnings, back
 	}
 	return &rest.Response{Body: out}, nil
+}
+
+// forceDeletion returns the command for a forced deletion. Envoy ignores the removal of endpoints in
+// delta xDS and keeps sending traffic to them, so a service that is in use gets an empty list instead.
+func (s *Service) forceDeletion(c *rest.Call, deletion *fsmpb.Command) (*fsmpb.Command, error) {
+	st, err := s.node.ConfirmedState(c.Ctx)
+	if err != nil {
+		return nil, err
+	}
+	if _, _, refusal := c.Simulate(st, deletion); fsm.CodeOf(refusal) != fsm.CodeInUse {
+		return deletion, nil
+	}
+	put := &fsmpb.PutEndpoints{Tenant: c.Param("tenant"), Service: c.Param("service"), Within: c.PermittedFleets()}
+	row, _ := st.Endpoints(put.Tenant, put.Service)
+	switch {
+	case len(fsm.FollowedBy(row)) > 0: // the empty list of a source remains
+		deletion.GetDeleteEndpoints().Force = true
+		return deletion, nil
+	case fsm.HasEndpoints(row.GetBody()):
+		if _, err := s.decodeEndpoints(c.Ctx, []byte(`{"endpoints":[]}`), put); err != nil {
+			return nil, err
+		}
+	default: // a repetition changes nothing
+		put.Body, put.Hash = row.GetBody(), row.GetHash()
+	}
+	return &fsmpb.Command{Op: &fsmpb.Command_PutEndpoints{PutEndpoints: put}}, nil
 }
 
 // emptiedBy warns about the clusters in the caller's fleets that a service leaves without endpoints.

@@ -2,7 +2,6 @@ package fleetstate
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -12,9 +11,9 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// OutlivesDeletion reports whether a service was deleted while it had endpoints. Envoy ignores the
+// outlivesDeletion reports whether a service was deleted while it had endpoints. Envoy ignores the
 // removal of endpoints in delta xDS, so only an empty list stops its traffic.
-func OutlivesDeletion(st *fsm.State, tenant, service string) bool {
+func outlivesDeletion(st *fsm.State, tenant, service string) bool {
 	if _, exists := st.Endpoints(tenant, service); exists {
 		return false
 	}
@@ -22,13 +21,6 @@ func OutlivesDeletion(st *fsm.State, tenant, service string) bool {
 		return fsm.HasEndpoints(latest.GetEndpoints().GetBody())
 	}
 	return false
-}
-
-// DeletionAdvice explains how to stop the traffic to a service for which [OutlivesDeletion] is
-// true.
-func DeletionAdvice(tenant, service string) string {
-	return fmt.Sprintf("proxies that use delta xDS (the default) keep sending traffic to the last endpoints until they restart; "+
-		"to stop it, run: ecpctl endpoints put %s --empty --tenant %s", wire.ShellWord(service), tenant)
 }
 
 // UsedBy returns the resources in service that need each of the tenant's endpoints or secrets, if the request asks for

@@ -7,6 +7,7 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/internal/translation"
+	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 	"github.com/org/envoy-control-plane/internal/site"
@@ -34,8 +35,10 @@ func Explainable(st *fsm.State, tenant, fleet string, rev *fsm.Revision) explain
 			return ok && fsm.Serves(secret, fleet)
 		},
 		Discrepancy: func(typeURL, name string) string {
-			if typeURL == fsm.TypeEndpoints && OutlivesDeletion(st, tenant, name) {
-				return fmt.Sprintf("the endpoints of service %s were deleted, but %s", name, DeletionAdvice(tenant, name))
+			if typeURL == fsm.TypeEndpoints && outlivesDeletion(st, tenant, name) {
+				return fmt.Sprintf("the endpoints of service %s were deleted, but proxies that use delta xDS (the default) keep "+
+					"sending traffic to them until they restart; to stop it, run: ecpctl endpoints put %s --empty --tenant %s",
+					name, wire.ShellWord(name), tenant)
 			}
 			text, _ := rejections().Describe(typeURL, name)
 			return text

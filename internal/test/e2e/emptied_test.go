@@ -42,23 +42,11 @@ func TestEmptiedServiceComesBack(t *testing.T) {
 	c.ecpctl(0, "", strings.Fields(back[1])...)
 	answers(http.StatusOK)
 
-	// A connected Envoy keeps endpoints that are deleted, and has heard of it before the new route.
-	said = c.ecpctl(0, "", "endpoints", "delete", "web", "--force")
-	c.ecpctl(0, "", "apply", "-f", "../../../deploy/examples/canary.yaml", "--fleet", "edge")
-	testkit.Eventually(t, "the new route", func() error { return routed(port, "/v2", "hello from v2") })
-	if err := routed(port, "/", "demo"); err != nil {
-		t.Errorf("after the deletion: %v", err)
-	}
-	c.ecpctl(0, "", "endpoints", "rollback", "web")
-	c.ecpctl(0, "", "endpoints", "get", "web")
-
+	// A connected Envoy would keep endpoints that are merely removed.
 	c.ecpctl(0, "", "endpoints", "delete", "web", "--force")
-	stop := regexp.MustCompile(`to stop it, run: ecpctl (.*)`).FindStringSubmatch(said)
-	if stop == nil {
-		t.Fatalf("no command that stops the traffic: %s", said)
-	}
-	c.ecpctl(0, "", strings.Fields(stop[1])...)
 	answers(http.StatusServiceUnavailable)
+	c.ecpctl(0, "", "endpoints", "rollback", "web")
+	answers(http.StatusOK)
 
 	// Envoy rejects a hostname as an address.
 	c.ecpctl(0, `{"@type": type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment, cluster_name: web, endpoints: [

@@ -198,9 +198,8 @@ func endpointsDelete(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete SERVICE",
 		Short: "Delete the endpoints of a service",
-		Long: `Delete the endpoints of a service. Proxies that use delta xDS, which is the default, keep sending
-traffic to deleted endpoints until they restart. To stop the traffic, use "ecpctl endpoints put"
-with --empty.`,
+		Long: `Delete the endpoints of a service. If a fleet uses the service and no source supplies it, this needs
+--force, and leaves an empty list, so that proxies stop sending traffic.`,
 		Example: `  ecpctl endpoints delete api
   ecpctl endpoints delete web --force`,
 		Args:              cobra.ExactArgs(1),
