@@ -20,8 +20,8 @@ func (c *Client) PutSecret(ctx context.Context, name string, secret json.RawMess
 	return send[wire.SecretWritten](ctx, c, http.MethodPut, c.ofTenant("secrets", name), query, secret)
 }
 
-// ForceSecret repeats a [Client.PutSecret] that has failed with [wire.CodeUnusableCertificate], and
-// overrides that check.
+// ForceSecret repeats a [Client.PutSecret] that has failed with [wire.CodeUnusableCertificate] or
+// [wire.CodeUnusableSecret], and overrides that check.
 func (c *Client) ForceSecret(ctx context.Context, name string, secret json.RawMessage, fleets ...string) (*wire.SecretWritten, error) {
 	query := queryOf("fleets", strings.Join(fleets, ","), "force", flag(true))
 	return send[wire.SecretWritten](ctx, c, http.MethodPut, c.ofTenant("secrets", name), query, secret)

@@ -61,6 +61,15 @@ func (c *Client) PutEndpointsProbed(
 	return send[wire.EndpointsWritten](ctx, c, http.MethodPut, c.ofTenant("endpoints", service), query, assignment)
 }
 
+// ForceEndpoints repeats a [Client.PutOwnEndpoints] that has failed with [wire.CodeUnusableEndpoints], and
+// overrides that check.
+func (c *Client) ForceEndpoints(
+	ctx context.Context, service, part string, assignment json.RawMessage,
+) (*wire.EndpointsWritten, error) {
+	query := queryOf("part", part, "force", flag(true))
+	return send[wire.EndpointsWritten](ctx, c, http.MethodPut, c.ofTenant("endpoints", service), query, assignment)
+}
+
 // TryEndpoints is a dry run of [Client.PutEndpoints]. It stores nothing.
 func (c *Client) TryEndpoints(
 	ctx context.Context, service string, assignment json.RawMessage,

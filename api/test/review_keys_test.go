@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"fmt"
+	"net/http"
 	"testing"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -26,8 +27,14 @@ func TestSecretWithoutNeededKey(t *testing.T) {
 			put(c.wrong).findsNothing()
 			put(c.right).findsNothing()
 			r.post(changePath, withDocuments("", policyOn("SecurityPolicy", "login", "HTTPRoute", "shop", c.policy))).is(201)
-			put(c.wrong).finds(wire.CodeUnusableSecret, "secret login has no "+missing, "fleet edge")
+			put(c.wrong).refused(wire.CodeUnusableSecret)
+			forced := r.put(secretsPath+"/login?force=true", secretWithKey(c.wrong), withReview...)
+			forced.finds(wire.CodeUnusableSecret, "secret login has no "+missing, "fleet edge")
+			put(c.wrong).findsNothing()
 			put(c.right).findsNothing()
+
+			r.send(http.MethodPatch, fleetPath, `{"labels":{"ecp.internal/managed-by":"controller"}}`).is(200)
+			put(c.wrong).finds(wire.CodeUnusableSecret)
 		})
 	}
 }

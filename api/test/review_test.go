@@ -113,7 +113,7 @@ func harms(t *testing.T) []harm {
 	}
 	endpointsAfter := func(earlier string) func(*rig) {
 		return func(r *rig) {
-			r.put("/api/v1/tenants/default/endpoints/web", earlier).is(200)
+			r.put("/api/v1/tenants/default/endpoints/web?"+force, earlier).is(200)
 			putAddresses(r, "web", "", "10.0.0.5:200").is(200)
 		}
 	}
@@ -159,8 +159,11 @@ func harms(t *testing.T) []harm {
 			{"rollbackEndpoints", "", "{}", reportedOnRequest},
 		}},
 		{"hostname as endpoint", wire.CodeUnusableEndpoints, endpointsAfter(unresolved), []harmfulWrite{
-			{"putEndpoints", "probe=refuse", unresolved, reportedOnRequest},
-			{"applyResources", "", `{"endpoints":[` + unresolved + `]}`, reportedOnRequest},
+			{"putEndpoints", "", unresolved, alwaysRefused},
+			{"putEndpoints", "dry_run=true", unresolved, alwaysRefused},
+			{"putEndpoints", force, unresolved, reportedOnRequest},
+			{"applyResources", "", `{"endpoints":[` + unresolved + `]}`, alwaysRefused},
+			{"applyResources", force, `{"endpoints":[` + unresolved + `]}`, reportedOnRequest},
 			{"rollbackEndpoints", "", "{}", reportedOnRequest},
 		}},
 		{"endpoints of another team", wire.CodeSharedService, (*rig).leaveEndpoints, []harmfulWrite{
@@ -195,7 +198,9 @@ func harms(t *testing.T) []harm {
 			{"putSites", "", setOf(`{"host":"app.example.com","service":"web"}`), reportedOnRequest},
 		}},
 		{"password as certificate", wire.CodeUnusableSecret, secretAfter(password), []harmfulWrite{
-			{"putSecret", "", password, reportedOnRequest},
+			{"putSecret", "", password, alwaysRefused},
+			{"applyResources", "", bundled(password), alwaysRefused},
+			{"putSecret", force, password, reportedOnRequest},
 			{"rollbackSecret", "", "{}", reportedOnRequest},
 		}},
 		{"misnamed key", wire.CodeUnusableSecret, func(r *rig) {
@@ -204,7 +209,7 @@ func harms(t *testing.T) []harm {
 			login := policyOn("SecurityPolicy", "own", "HTTPRoute", "app.example.com", `"basicAuth":{"users":{"name":"site"}}`)
 			r.post(changePath, withDocuments("", login)).is(201)
 		}, []harmfulWrite{
-			{"putSecret", "", secretWithKey("htpasswd"), reportedOnRequest},
+			{"putSecret", "", secretWithKey("htpasswd"), alwaysRefused},
 			{"putSecret", force, password, reportedOnRequest},
 			{"rollbackSecret", "", "{}", reportedOnRequest},
 		}},

@@ -58,6 +58,8 @@ const (
 	CodeNoProbe             Code = "no_probe"              // backends cannot be probed, for example because the fleet has no suitable proxy
 	CodeRevertConflict      Code = "revert_conflict"       // a later revision changed the same document or resource, or the revert would leave a path with less protection
 	CodeUnusableCertificate Code = "unusable_certificate"  // a site's valid certificate would be replaced by one that is expired, not yet valid or for other names; force allows it
+	CodeUnusableSecret      Code = "unusable_secret"       // a secret is not of the kind that its users need, or lacks a key that they read; force allows it
+	CodeUnusableEndpoints   Code = "unusable_endpoints"    // Envoy would reject the endpoints; force allows it
 	CodeRejectedBefore      Code = "rejected_before"       // the same change was already rejected by a proxy, or took proxies down; use force or retry the rollout
 	CodeInUse               Code = "in_use"                // a currently served revision or a source needs the endpoints or secret (force deletes them anyway), or a certificate needs the issuer
 	CodeNoRollout           Code = "no_rollout"            // there is no rollout to act on; a GET returns 404
@@ -110,10 +112,8 @@ const (
 
 	CodeSiteRemoved           Code = "site_removed"           // a rollback removes a site
 	CodeProtectionBypassed    Code = "protection_bypassed"    // a rule opens a second way to a protected path of the site's backend
-	CodeUnusableSecret        Code = "unusable_secret"        // a secret is not of the kind that its users need, or lacks a key that they read
 	CodeSecretReplaced        Code = "secret_replaced"        // a bundle replaces the value of a secret that was stored separately
 	CodeCredentialExposed     Code = "credential_exposed"     // a header value that viewers can read seems to be a credential
-	CodeUnusableEndpoints     Code = "unusable_endpoints"     // Envoy will reject the endpoints
 	CodeSharedService         Code = "shared_service"         // a fleet starts to use a service that another fleet uses, or whose operator wrote it
 	CodeProviderMoved         Code = "provider_moved"         // an OIDC provider's endpoints move to another host
 	CodePreferenceIneffective Code = "preference_ineffective" // a preference for the nearest endpoints has no effect, or works badly

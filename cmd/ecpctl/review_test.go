@@ -58,3 +58,16 @@ func TestRefusalSeparatesNoticesFromReasons(t *testing.T) {
 	ecpctl(t, s.url, "", "endpoints", "put", "web", "10.0.0.5:8088", "--add").exits(cli.ExitFailed).
 		complains("notice: a side effect\n" + refusedConnection)
 }
+
+func TestUnusableEndpointsNeedForce(t *testing.T) {
+	t.Parallel()
+	const unresolved = `{"@type": ` + envoyfile.TypeEndpoints + `, cluster_name: web, endpoints: [{lb_endpoints: [` +
+		`{endpoint: {address: {socket_address: {address: db.internal, port_value: 80}}}}]}]}`
+	p := shopWithProxy(t)
+	for _, line := range []string{"endpoints put -f -", "apply -f -"} {
+		p.run(unresolved, line).exits(cli.ExitFailed).complains("unusable_endpoints", "--force")
+		p.run(unresolved, line+" --force").exits(cli.ExitDone)
+		p.run(unresolved, line).exits(cli.ExitDone) // it changes nothing
+		p.run("", "endpoints rollback web").exits(cli.ExitDone)
+	}
+}

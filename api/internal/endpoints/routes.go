@@ -22,7 +22,7 @@ func (s *Service) Routes() []rest.Route {
 		{
 			Method: http.MethodPut, Pattern: rest.TenantPath + "/endpoints/{service}", Operation: "putEndpoints",
 			Role: rest.Operator, Scope: rest.ScopeWithin,
-			Query: []string{"dry_run", "part", "probe", "expect_version"}, Handle: s.putEndpoints,
+			Query: []string{"dry_run", "part", "probe", "force", "expect_version"}, Handle: s.putEndpoints,
 		},
 		{
 			Method: http.MethodDelete, Pattern: rest.TenantPath + "/endpoints/{service}", Operation: "deleteEndpoints",

@@ -58,6 +58,7 @@ func (in *Submission) intentOf(c *rest.Call) (review.Intent, error) {
 // scope returns what the current attempt touches.
 func (p *pipeline) scope() review.Scope {
 	scope := review.Scope{Tenant: p.c.Param("tenant"), Fleet: p.c.Param("fleet"), Bundled: p.Bundled}
+	scope.RejectedServices = p.rejectedServices
 	for _, part := range PartsOf(p.complete) {
 		if put := part.GetPutEndpoints(); put != nil {
 			scope.Services = append(scope.Services, put.GetService())

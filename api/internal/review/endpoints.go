@@ -18,8 +18,12 @@ import (
 // unusableEndpoints finds the endpoints that pass validation, but that Envoy rejects. They have no
 // rollout that would notice.
 func (r *Review) unusableEndpoints(context.Context) ([]wire.FieldError, error) {
+	return r.rejectedEndpoints(r.change.Services)
+}
+
+func (r *Review) rejectedEndpoints(services []string) ([]wire.FieldError, error) {
 	var details []string
-	for _, service := range r.change.Services {
+	for _, service := range services {
 		row, _ := r.after.Endpoints(r.change.Tenant, service)
 		body, _ := fsm.ServedEndpoints(row)
 		var assignment endpointv3.ClusterLoadAssignment
@@ -32,6 +36,13 @@ func (r *Review) unusableEndpoints(context.Context) ([]wire.FieldError, error) {
 		}
 	}
 	return list(wire.CodeUnusableEndpoints, details, "Envoy will reject the endpoints of further services"), nil
+}
+
+// IsRejected reports whether Envoy would reject an encoded ClusterLoadAssignment. It needs no state, so
+// a write of good endpoints never waits for the review.
+func IsRejected(body []byte) bool {
+	var assignment endpointv3.ClusterLoadAssignment
+	return proto.Unmarshal(body, &assignment) == nil && whyRejected(&assignment) != ""
 }
 
 // whyRejected returns the first reason for Envoy to reject endpoints from EDS, or "".

@@ -46,6 +46,8 @@ type Scope struct {
 	Fleet string
 	// Services and Secrets are the written ones. Certificates are the secrets that contain one.
 	Services, Secrets, Certificates []string
+	// RejectedServices are the services for whose written endpoints [IsRejected] is true.
+	RejectedServices []string
 	// Bundled has the secrets that come with a set of files, whose author may not mean to change them.
 	Bundled []string
 	// Awaited has the secrets that the caller is about to store.

@@ -33,6 +33,7 @@ type check struct {
 // checks is in the order of a response's findings. Those of probes follow.
 var checks = [...]check{
 	{find: (*Review).lostCertificates, policy: unlessForced, refusal: refuseImmediately, everyAttempt: true},
+	{find: (*Review).unusableLiveData, policy: unlessForcedOrRestored, refusal: refuseImmediately, everyAttempt: true},
 	{find: (*Review).removals, policy: unlessNamed, refusal: refuseAfterProbes},
 	{find: (*Review).planProbes, policy: byProbeMode},
 	{find: (*Review).revertedBefore, policy: afterRevert},
@@ -79,6 +80,15 @@ func unlessForced(r *Review) action {
 		return skip
 	case r.intent.Force:
 		return onRequest(r)
+	}
+	return enforce
+}
+
+// unlessForcedOrRestored never reports, because the checks that follow the write find the same.
+func unlessForcedOrRestored(r *Review) action {
+	mayBeUnusable := len(r.change.Secrets) > 0 || len(r.change.RejectedServices) > 0
+	if !mayBeUnusable || r.intent.Force || r.intent.Kind == Rollback {
+		return skip
 	}
 	return enforce
 }

@@ -24,13 +24,17 @@ const anyClient = "CLIENT"
 // missingKeys finds the generic secrets that are written without a key that their users read. The translator
 // checks the keys too, but does not run when only a secret changes.
 func (r *Review) missingKeys(context.Context) ([]wire.FieldError, error) {
+	return r.secretsWithoutKey(r.intent.HasFleet), nil
+}
+
+func (r *Review) secretsWithoutKey(concerns func(fleet string) bool) []wire.FieldError {
 	changed := r.secretsWithOtherKeys()
 	isChanged := func(ref *fsmpb.Reference) bool {
 		return ref.GetKind() == fsmpb.Reference_SECRET && changed[ref.GetName()] != nil
 	}
 	var details []string
 	for _, fleet := range r.users(fsmpb.Reference_SECRET, slices.Collect(maps.Keys(changed))...) {
-		if !r.intent.HasFleet(fleet) {
+		if !concerns(fleet) {
 			continue
 		}
 		for n, res := range r.after.InService(r.change.Tenant, fleet, "") {
@@ -53,7 +57,7 @@ func (r *Review) missingKeys(context.Context) ([]wire.FieldError, error) {
 		}
 	}
 	slices.Sort(details)
-	return list(wire.CodeUnusableSecret, slices.Compact(details), "further secrets lack a key"), nil
+	return list(wire.CodeUnusableSecret, slices.Compact(details), "further secrets lack a key")
 }
 
 // secretsWithOtherKeys returns the generic secrets that are new or whose keys change, by name. A new

@@ -35,6 +35,10 @@ var neededKinds = map[protoreflect.Name]string{
 // unusableSecrets finds the secrets that become another kind than their users need. A running Envoy
 // keeps the previous version, so the harm may show only weeks later.
 func (r *Review) unusableSecrets(context.Context) ([]wire.FieldError, error) {
+	return r.secretsOfWrongKind(r.intent.HasFleet), nil
+}
+
+func (r *Review) secretsOfWrongKind(concerns func(fleet string) bool) []wire.FieldError {
 	changed := map[string]*fsmpb.Secret{}
 	for _, name := range r.change.Secrets {
 		old, _ := r.change.Before.Secret(r.change.Tenant, name)
@@ -49,7 +53,7 @@ func (r *Review) unusableSecrets(context.Context) ([]wire.FieldError, error) {
 	}
 	var details []string
 	for _, fleet := range r.users(fsmpb.Reference_SECRET, slices.Collect(maps.Keys(changed))...) {
-		if !r.intent.HasFleet(fleet) {
+		if !concerns(fleet) {
 			continue
 		}
 		for _, res := range r.after.InService(r.change.Tenant, fleet, "") {
@@ -63,7 +67,7 @@ func (r *Review) unusableSecrets(context.Context) ([]wire.FieldError, error) {
 		}
 	}
 	slices.Sort(details)
-	return list(wire.CodeUnusableSecret, slices.Compact(details), "further secrets are of the wrong kind"), nil
+	return list(wire.CodeUnusableSecret, slices.Compact(details), "further secrets are of the wrong kind")
 }
 
 // visitUses visits each use of some secrets in a resource, with the kind that it needs.

@@ -50,7 +50,7 @@ func TestEmptiedServiceComesBack(t *testing.T) {
 
 	// Envoy rejects a hostname as an address.
 	c.ecpctl(0, `{"@type": type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment, cluster_name: web, endpoints: [
-  {lb_endpoints: [{endpoint: {address: {socket_address: {address: localhost, port_value: 1}}}}]}]}`, "endpoints", "put", "-f", "-", "--no-probe")
+  {lb_endpoints: [{endpoint: {address: {socket_address: {address: localhost, port_value: 1}}}}]}]}`, "endpoints", "put", "-f", "-", "--force")
 	testkit.Eventually(t, "the rejection is shown", func() error {
 		if out := c.ecpctl(0, "", "sites"); !strings.Contains(out, "rejects the endpoints of service web") {
 			return fmt.Errorf("the sites are:\n%s", out)

@@ -23,6 +23,9 @@ func PutEndpoints(
 		var written *wire.EndpointsWritten
 		err := f.Probed(ctx, env, c, func(probe string) (err error) {
 			written, err = c.PutEndpointsProbed(ctx, e.Name, part, e.Raw, probe)
+			if f.Force && client.CodeOf(err) == wire.CodeUnusableEndpoints {
+				written, err = c.ForceEndpoints(ctx, e.Name, part, e.Raw)
+			}
 			return err
 		})
 		if err != nil {
@@ -52,7 +55,8 @@ func PutSecrets(ctx context.Context, env *cli.Env, c *client.Client, all []manif
 	for _, s := range all {
 		origin := s.Origin.Locate
 		written, err := c.PutSecret(ctx, s.Name, s.Raw, fleets...)
-		if force && client.CodeOf(err) == wire.CodeUnusableCertificate {
+		code := client.CodeOf(err)
+		if force && (code == wire.CodeUnusableCertificate || code == wire.CodeUnusableSecret) {
 			written, err = c.ForceSecret(ctx, s.Name, s.Raw, fleets...)
 		}
 		if err != nil {

@@ -182,7 +182,8 @@ func HintFor(err error) string {
 	case wire.CodeUnauthenticated:
 		return `Sign in with "ecpctl login", or provide a token with --token or ECP_TOKEN. For an admin token, run "sudo envoy-control-plane init" on a node that was set up with init or join; ` +
 			`otherwise, set JWT_SECRET to the control plane's JWT secret and run "ecpctl token create".`
-	case wire.CodeWouldEmpty, wire.CodeWouldGrow, wire.CodeWouldShrink, wire.CodeInUse, wire.CodeUnsignedSnapshot, wire.CodeUnusableCertificate:
+	case wire.CodeWouldEmpty, wire.CodeWouldGrow, wire.CodeWouldShrink, wire.CodeInUse, wire.CodeUnsignedSnapshot,
+		wire.CodeUnusableCertificate, wire.CodeUnusableSecret, wire.CodeUnusableEndpoints:
 		if strings.Contains(err.Error(), "even with force") { // documents refer to the resource
 			return ""
 		}

@@ -142,6 +142,7 @@ them. Without a terminal, it only prints a notice.`,
 	change.AddProbeFlag(cmd, f)
 	cmd.Flags().StringArrayVarP(&files, "filename", "f", nil, "`FILE`, directory, or - for standard input; repeatable")
 	cmd.Flags().BoolVar(&empty, "empty", false, "store an empty list, so that proxies stop sending traffic to the service")
+	cmd.Flags().BoolVar(&f.Force, "force", false, "store the endpoints even if Envoy would reject them, or if they fail a probe")
 	cmd.Flags().StringVar(&at.Region, "region", "", "region of the addresses")
 	cmd.Flags().StringVar(&at.Zone, "zone", "", "zone of the addresses")
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {

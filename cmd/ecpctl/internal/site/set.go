@@ -245,7 +245,10 @@ func (r *setRun) explainFailure(err error) error {
 
 // isForceable reports whether the hint for a refusal may recommend --force.
 func isForceable(err error) bool {
-	others := []wire.Code{wire.CodeSiteEdited, wire.CodeHostInUse, wire.CodeInUse, wire.CodeSecretTaken, wire.CodeUnusableCertificate}
+	others := []wire.Code{
+		wire.CodeSiteEdited, wire.CodeHostInUse, wire.CodeInUse, wire.CodeSecretTaken,
+		wire.CodeUnusableCertificate, wire.CodeUnusableSecret,
+	}
 	return isSafetyCheck(err) || slices.Contains(others, client.CodeOf(err))
 }
 
