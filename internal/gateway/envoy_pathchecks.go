@@ -3,6 +3,8 @@ package gateway
 import (
 	"cmp"
 	"slices"
+	"strings"
+	"unicode"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
@@ -69,7 +71,7 @@ func (c *pathChecks) addTo(respelled []compiledMatch) {
 		if m.protection.forwards {
 			c.keepWithin(i)
 		}
-		if m.protection.anyCase && m.match.GetPathSeparatedPrefix() != "" {
+		if m.protection.closesSitePath && m.match.GetPathSeparatedPrefix() != "" {
 			c.protectInAnyCase(i)
 		} else if m.protection.protects() {
 			c.protect(i)
@@ -144,22 +146,30 @@ func (c *pathChecks) keepWithin(i int) {
 func (c *pathChecks) protect(i int) {
 	m := c.matches[i]
 	later := c.firstLater(i, func(p *protection) bool { return p.lacks(m.protection) })
-	if later >= 0 {
-		c.refuseSpellings(i, c.scopes[i], later)
+	if later < 0 {
+		return
 	}
+	// A regular expression says itself whether it ignores case.
+	hasOtherCases := m.match.GetSafeRegex() == nil && strings.ContainsFunc(c.scopes[i].Start, unicode.IsLetter)
+	if hasOtherCases && m.protection.checksClients() && c.protectInAnyCase(i) == later {
+		return // that refusal includes the spellings in the path's own case
+	}
+	c.refuseSpellings(i, c.scopes[i], later)
 }
 
-// protectInAnyCase is like protect, for a closed prefix in front of a backend that may ignore case, as
+// protectInAnyCase is like protect, for access control in front of a backend that may ignore case, as
 // Express and IIS do. Only a shorter prefix loses requests, because any other rule names their spelling.
-func (c *pathChecks) protectInAnyCase(i int) {
+// It returns the index of the match that the refusal precedes, or -1 if none is needed.
+func (c *pathChecks) protectInAnyCase(i int) int {
 	for later := i + 1; later < len(c.matches); later++ {
 		encloses := len(c.scopes[later].Start) < len(c.scopes[i].Start) && c.scopes[later].Overlaps(c.scopes[i])
-		isOpen := encloses && c.matches[later].protection.forwards
+		isOpen := encloses && c.matches[later].protection.bypasses(c.matches[i].protection)
 		if isOpen || later > i+maxComparedMatches {
 			c.refuseSpellings(i, c.scopes[i].InAnyCase(), later)
-			return
+			return later
 		}
 	}
+	return -1
 }
 
 // refuseSpellings keeps the spellings of a scope of the match i from the matches from later on.

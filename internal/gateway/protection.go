@@ -34,8 +34,10 @@ type protection struct {
 	// refusesMalformed means that an Ingress uses the rule to keep malformed escapes from its regular
 	// expressions. That is no protection of a resource.
 	refusesMalformed bool
-	// anyCase means that the rule also protects its path in other capitalization.
-	anyCase bool
+	// closesSitePath means that the rule is a site's response with a 4xx status.
+	closesSitePath bool
+	// hasInvalidPolicy means that the rule fails closed because of a policy, which could be a login.
+	hasInvalidPolicy bool
 	// rewritesByRegex means that a regular expression rewrites the path.
 	rewritesByRegex bool
 	// limited means that a policy has a rate limit.
@@ -49,6 +51,11 @@ type protection struct {
 
 // controlsAccess reports whether a rule may deny a request.
 func (p *protection) controlsAccess() bool { return p.denies || len(p.accessChecks) > 0 }
+
+// checksClients reports whether a rule has a login or an address rule, or something that could be one.
+func (p *protection) checksClients() bool {
+	return len(p.accessChecks) > 0 || p.hasRawFilter || p.hasInvalidPolicy
+}
 
 // protects reports whether a rule has a protection that another one could lack.
 func (p *protection) protects() bool {
@@ -102,6 +109,7 @@ func (p *protection) with(rp *routePolicies) *protection {
 	both.policies = rp.digest
 	both.limited = rp.filters[generated.RateLimitFilter] != nil || rp.filters[generated.ClientLimitFilter] != nil
 	if invalid {
+		both.hasInvalidPolicy = true
 		both.denies = true
 		both.forwards = false
 	}
@@ -149,7 +157,7 @@ func (x *rule) protection() *protection {
 	if x.summary != nil {
 		return x.summary
 	}
-	p := &protection{at: x.at, anyCase: x.closesSitePath()}
+	p := &protection{at: x.at, closesSitePath: x.closesSitePath()}
 	isOfIngress := x.route.object.GetLabels()[kinds.LabelIngressAccess] != ""
 	p.refusesMalformed = isOfIngress && x.filters.extension.status == http.StatusBadRequest
 	all := []*filters{&x.filters}

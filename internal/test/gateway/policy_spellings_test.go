@@ -207,6 +207,31 @@ rules: [{to: a}, {name: closed, matches: [{path: {type: RegularExpression, value
 		},
 		thenOnOldest: true,
 	}, {
+		name: "other capitalizations",
+		documents: passThroughGateway + `--- HTTPRoute app
+rules:
+- to: a
+- {matches: [{path: {value: /admin/public}}, {path: {value: /Wiki}}], to: a}
+- {matches: [{path: {value: /marked}}], to: b, filters: [` + mark + `]}
+- name: closed
+  to: a
+  matches:
+  - path: {value: /admin}
+  - path: {value: /wiki}
+  - path: {value: /api/Keys}
+  - path: {type: Exact, value: /metrics}
+  - path: {value: /` + strings.Repeat("k", 1023) + `}
+  - {path: {value: /orders}, method: DELETE}` + denied,
+		await: gets("x.test", "403", "/admin"),
+		calls: slices.Concat(
+			gets("x.test", "400", "/ADMIN", "/Admin/users?a", "/%41dmin", "//ADMIN", "/ADMIN;x", "/ADMIN%2Fx", "//admin",
+				"/WIKI", "/api/keys", "/API/Keys/1", "/Metrics", "/"+strings.Repeat("K", 1023)),
+			gets("x.test", "403", "/admin/USERS", "/admin/PUBLIC", "/api/Keys"),
+			unchanged("x.test", "/README", "/ADMINS", "/docs/ADMIN", "/admin/public/A", "/Wiki/Home", "/API/users", "/Metrics/x",
+				"/MARKED", "/ORDERS"),
+			[]call{{url: "http://x.test/ORDERS", method: "DELETE", want: "400"}},
+		),
+	}, {
 		name: "rewrites",
 		documents: passThroughGateway + `--- HTTPRouteFilter strip
 urlRewrite: {path: {type: ReplaceRegexMatch, replaceRegexMatch: {pattern: "^/app/(.*)$", substitution: '/\1'}}}
