@@ -192,7 +192,16 @@ func TestSiteCredentials(t *testing.T) {
 
 	const oidc = `{"basic_auth":null,"oidc_issuer":"https://id.test","oidc_client_id":"app","oidc_client_secret":"hunter2",
 		"oidc_providers":{"https://id.test":{"authorization_endpoint":"https://id.test/a","token_endpoint":"https://id.test/t","jwks_uri":"https://id.test/k"}}}`
-	contains(t, decoded[wire.SiteChanged](r.patchSite("", oidc), 200).Change.Warnings, "every account")
+	r.patchSite("?dry_run=true", oidc).refused(wire.CodeInvalid, "oidc_allow")
+	r.patchSite("", `{"oidc_allow":["*"],`+oidc[1:]).is(200)
+	set, _ := json.Marshal(decoded[wire.SiteExport](r.get(siteSetPath), 200).Set)
+	contains(t, set, `"oidc_allow":["*"]`)
+	r.putSites("", string(set)).hasOutcomes()
+	r.putSites("", strings.Replace(string(set), `,"oidc_allow":["*"]`, "", 1)).hasOutcomes()
+	r.patchSite("", `{"oidc_allow":["sub=bob"]}`).is(200)
+	r.patchSite("?probe=refuse", `{"oidc_allow":["*"]}`).is(200)
+	r.patchSite("", `{"oidc_allow":["sub=bob"]}`).is(200)
+	r.putSites("?probe=refuse", string(set)).is(200)
 	r.patchSite("", `{"oidc_allow":["sub=ann"]}`).hasSpec(
 		`{"service":"web","tls":{"mode":"none"},"http_port":80,"oidc_issuer":"https://id.test","oidc_client_id":"app","oidc_allow":["sub=ann"]}`)
 	var snapshot strings.Builder

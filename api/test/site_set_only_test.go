@@ -77,7 +77,8 @@ func providerAt(token string) string {
 // exposeWithProvider adds a site that signs in at https://id.test.
 func (r *rig) exposeWithProvider(host, token, query string) *reply {
 	r.t.Helper()
-	body := `{"service":"web","tls":{"mode":"none"},"oidc_issuer":"https://id.test","oidc_client_id":"app","oidc_client_secret":"s3cr3t",`
+	body := `{"service":"web","tls":{"mode":"none"},"oidc_issuer":"https://id.test","oidc_client_id":"app","oidc_client_secret":"s3cr3t",` +
+		`"oidc_allow":["*"],`
 	return r.send(http.MethodPatch, fleetPath+"/sites/"+host+query, body+providerAt(token)+"}", withReview...).is(200)
 }
 

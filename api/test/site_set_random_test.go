@@ -123,6 +123,9 @@ func (g siteGenerator) addAccessControl(e *wire.SiteEntry) {
 		if !isPort {
 			e.OIDCIssuer, e.OIDCClientID = g.oneOf("https://id.test", "https://other.test"), g.oneOf("app", "shop")
 			e.OIDCClientSecret, e.OIDCAllow = "hunter2", g.some("email=@example.com", "groups=staff")
+			if e.OIDCAllow == nil {
+				e.OIDCAllow = []string{site.EveryAccount}
+			}
 		}
 	}
 	switch g.IntN(5) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
@@ -181,4 +182,25 @@ func TestSiteFileNotesFailNothing(t *testing.T) {
 		x.with(file, command+" --strict --fail-on-notice").exits(cli.ExitDone).
 			complains(`stdin:5: request-header: "${SECRET}" is used as text`, "stdin:6: respond: ", "stay open")
 	}
+}
+
+func TestExportNamesEveryAccount(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	const issuer = "https://127.0.0.1:1"
+	patch := wire.SitePatch{OIDCClientSecret: "s3cr3t", SiteSpec: wire.SiteSpec{
+		Targets: []string{"10.0.0.5:80"}, TLS: &wire.SiteTLS{Mode: wire.TLSNone},
+		OIDCIssuer: issuer, OIDCClientID: "app", OIDCAllow: []string{"*"},
+	}}
+	patch.OIDCProviders = map[string]wire.OIDCProvider{issuer: {AuthorizationEndpoint: issuer + "/a", TokenEndpoint: issuer + "/t"}}
+	options := client.SiteOptions{ChangeOptions: client.ChangeOptions{Create: true}}
+	if _, err := x.client.PatchSite(t.Context(), "edge", "a.test", patch, options); err != nil {
+		t.Fatal(err)
+	}
+	exported := x.run("sites export").exits(cli.ExitDone).prints("oidc-allow: ", `"*"`).out
+	x.writesNothing(exported, "sites diff --exit-code").exits(cli.ExitDone)
+
+	secret := filepath.Join(write(t, map[string]string{"secret": "s3cr3t"}), "secret")
+	x.leavesAlone("expose b.test 10.0.0.5:80 --no-tls --oidc-issuer "+issuer+" --oidc-client-id b --oidc-client-secret-file "+secret).
+		exits(cli.ExitUsage).complains("every account", "--oidc-allow")
 }

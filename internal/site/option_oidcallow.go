@@ -14,14 +14,25 @@ import (
 // idTokenProvider is the name of the JWT provider that verifies the ID token.
 const idTokenProvider = "expose"
 
+// EveryAccount is the item of oidc_allow that admits every account of the provider. It is stored as the
+// absence of a check.
+const EveryAccount = "*"
+
 // oidcAllowOption admits only the accounts whose ID token has one of some claims. Its JWT provider
 // repeats the settings of oidcOption, so it is also written when those change.
 func oidcAllowOption() option {
 	return option{
 		fields: []string{"oidc_allow", "oidc_issuer", "oidc_client_id", "oidc_providers"}, kind: security, path: "jwt",
 		normalize: func(patch *wire.SitePatch, fail failFunc) {
+			slices.Sort(patch.OIDCAllow)
+			patch.OIDCAllow = slices.Compact(patch.OIDCAllow)
+			if AllowsEveryAccount(patch.OIDCAllow) {
+				return
+			}
 			for _, item := range patch.OIDCAllow {
-				if claim, value, _ := strings.Cut(item, "="); claim == "" || value == "" {
+				if item == EveryAccount {
+					fail("oidc_allow", "cannot combine *, which admits every account, with other items")
+				} else if claim, value, _ := strings.Cut(item, "="); claim == "" || value == "" {
 					fail("oidc_allow", "must have the form CLAIM=VALUE, such as email=ann@example.com, not %.60q", item)
 				} else if strings.HasPrefix(value, "*") {
 					fail("oidc_allow", "compares whole values, so %.60q cannot have a wildcard; for a domain, use email=@example.com", item)
@@ -29,12 +40,33 @@ func oidcAllowOption() option {
 					fail("oidc_allow", "needs exactly one domain, as in email=@example.com, not %.60q", item)
 				}
 			}
-			slices.Sort(patch.OIDCAllow)
-			patch.OIDCAllow = slices.Compact(patch.OIDCAllow)
 		},
-		read:  func(_ site, from object, to *wire.SiteSpec) { to.OIDCAllow = allowedClaims(from) },
+		read: func(_ site, from object, to *wire.SiteSpec) {
+			to.OIDCAllow = allowedClaims(from)
+			if to.OIDCAllow == nil && checksNoAccount(from) {
+				to.OIDCAllow = []string{EveryAccount}
+			}
+		},
 		write: (*Plan).writeOIDCAllow,
 	}
+}
+
+// AllowsEveryAccount reports whether a value of oidc_allow is [EveryAccount].
+func AllowsEveryAccount(items []string) bool { return slices.Equal(items, []string{EveryAccount}) }
+
+// checksNoAccount reports whether a policy has an OIDC login, and no provider that could check claims.
+func checksNoAccount(policy object) bool { return policy["oidc"] != nil && policy["jwt"] == nil }
+
+// checkEveryAccountIsMeant refuses a new issuer whose accounts would all be admitted, unless the patch says so.
+// At a public provider, anybody can create an account.
+func (p *Plan) checkEveryAccountIsMeant(policy object) error {
+	issuer := get[string](policy, "oidc", "provider", "issuer")
+	isNewIssuer := issuer != Issuer(p.before.host, p.before.Lookup)
+	if !isNewIssuer || !checksNoAccount(policy) || AllowsEveryAccount(p.patch.OIDCAllow) {
+		return nil
+	}
+	return invalid("oidc_allow", "every account of the provider %s could sign in; list the allowed accounts, "+
+		"as in email=@example.com, or allow '*' to admit all of them", issuer)
 }
 
 func allowedClaims(policy object) (items []string) {
@@ -58,6 +90,9 @@ func (p *Plan) writeOIDCAllow(to object) error {
 	if oidc == nil && items != nil {
 		return invalid("oidc_issuer", "only a site with OIDC can check claims")
 	}
+	if AllowsEveryAccount(items) {
+		items = nil
+	}
 	// Stored rules must not start to admit more accounts because another option changes.
 	if !slices.Equal(items, old) || slices.ContainsFunc(p.patch.OIDCAllow, needsAccountSettings) {
 		writeClaimRules(to, items)
@@ -71,11 +106,7 @@ func (p *Plan) writeOIDCAllow(to object) error {
 		if i >= 0 && len(providers) == 1 {
 			delete(to, "jwt")
 		}
-		if oidc != nil && to["jwt"] == nil && (p.patch.OIDCIssuer != "" || old != nil) {
-			p.warnings = append(p.warnings, wire.FieldError{Path: "oidc_allow", Detail: fmt.Sprintf(
-				"no claim is required, so every account of the provider %s can sign in", get[string](oidc, "provider", "issuer"))})
-		}
-		return nil
+		return p.checkEveryAccountIsMeant(to)
 	}
 	if i < 0 {
 		i, providers = len(providers), append(providers, object{"name": idTokenProvider})
@@ -111,7 +142,10 @@ func (p *Plan) requestGroups(oidc, provider object, first bool) {
 
 // needsAccountSettings reports whether [policyapi.AccountSettings] can change what a CLAIM=VALUE matches.
 func needsAccountSettings(item string) bool {
-	claim, value, _ := strings.Cut(item, "=")
+	claim, value, isClaim := strings.Cut(item, "=")
+	if !isClaim {
+		return false
+	}
 	return claim == policyapi.EmailClaim || strings.Contains(claim, ".") || value == "true" || value == "false" || strings.Trim(value, "-0123456789") == ""
 }
 

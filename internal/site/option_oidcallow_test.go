@@ -1,6 +1,7 @@
 package site
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -64,4 +65,47 @@ func TestGroupsScopeFollowsTheProvider(t *testing.T) {
 	f.edit(securityID, `"profile"`, scope)
 	f.patch(unlisted + `,"oidc_allow":["groups=ops"]}`)
 	f.has(securityID, scope)
+}
+
+func TestEveryAccountMustBeNamed(t *testing.T) {
+	const everybody = `,"oidc_allow":["*"]}`
+	f := newFleet(t)
+	refuses := func(body, field string, reset ...string) {
+		t.Helper()
+		if e, _ := errors.AsType[*Error](f.try(body, true, reset...)); e == nil || e.Code != wire.CodeInvalid || e.Path != field {
+			t.Fatalf("%s gives %+v", body, e)
+		}
+	}
+	refuses(withOIDC+"}", "oidc_allow")
+	refuses(withOIDC+"}", "oidc_allow", "oidc_allow")
+	refuses(`{"oidc_allow":["*"]}`, "oidc_issuer")
+	f.patch(withOIDC + everybody)
+	f.has(securityID, "!jwt", "!authorization", "!*")
+	const spec = plainSpec + `,"oidc_issuer":"https://id.test","oidc_client_id":"wiki"` + everybody
+	f.hasSpec(spec)
+
+	f.patch(withOIDC + `,"allow":["10.0.0.0/8"]}`)
+	refuses(strings.ReplaceAll(withOIDC, "id.test", "other.test")+"}", "oidc_allow")
+	f.patch(`{"oidc_allow":["email=@a.test"]}`)
+	f.patch(`{"oidc_allow":["*"]}`)
+	f.has(securityID, "10.0.0.0/8", "!jwt", "!settings")
+	f.patch(`{}`, "allow")
+	f.hasSpec(spec)
+
+	if Normalize(&wire.SitePatch{SiteSpec: wire.SiteSpec{OIDCAllow: []string{"*", "sub=ann"}}}) == nil {
+		t.Error("* is accepted beside a claim")
+	}
+}
+
+func TestEveryAccountInASet(t *testing.T) {
+	const oidc, everybody = `"oidc_issuer":"https://id.test","oidc_client_id":"app","oidc_client_secret":"s"`, `"oidc_allow":["*"]`
+	other := strings.Replace(oidc, "id.test", "other.test", 1)
+	f := newSetFleet(t, entryJSON("a.test", oidc, everybody))
+	f.apply(setJSON(entryJSON("a.test", oidc, `"compress":true`)))
+	for _, entry := range []string{entryJSON("a.test", other), entryJSON("b.test", oidc)} {
+		if refusal := f.try(setJSON(entry)); !strings.Contains(refusal, "sites[0].oidc_allow") {
+			t.Errorf("%s gives %q", entry, refusal)
+		}
+	}
+	f.apply(setJSON(entryJSON("a.test", other, everybody)))
 }

@@ -129,7 +129,7 @@ func TestOIDCWithoutTLSGetsAWarning(t *testing.T) {
 		want  bool
 	}{
 		{`{"tls":{"mode":"none"}}`, false},
-		{withOIDC + "}", true},
+		{withOIDC + `,"oidc_allow":["*"]}`, true},
 		{`{"compress":true}`, false},
 		{`{"tls":{"secret":"cert"}}`, false},
 		{`{"oidc_issuer":"https://id.test"}`, false},
@@ -144,10 +144,7 @@ func TestOIDCWithoutTLSGetsAWarning(t *testing.T) {
 
 func TestClaimsAndNetworksAreBothRequired(t *testing.T) {
 	f := newFleet(t)
-	f.patch(withOIDC + `,"allow":["10.0.0.0/8"]}`)
-	if notices, _ := json.Marshal(f.result.Notices); !strings.Contains(string(notices), "every account") {
-		t.Errorf("the notices are %s", notices)
-	}
+	f.patch(withOIDC + `,"oidc_allow":["*"],"allow":["10.0.0.0/8"]}`)
 	wantRules := func(n int, fields ...string) {
 		t.Helper()
 		var policy object

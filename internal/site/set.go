@@ -208,7 +208,8 @@ func (p *SetPlan) findDifference(m *Member) error {
 	}
 	patch, m.credentials = d.credentials(patch, m.Fleet)
 	provider, discovered := in.OIDCProviders[m.Entry.OIDCIssuer]
-	hasNewKeys := discovered && m.Entry.OIDCAllow != nil && provider.JWKSURI != m.KnownKeys[m.Entry.OIDCIssuer]
+	checksClaims := m.Entry.OIDCAllow != nil && !AllowsEveryAccount(m.Entry.OIDCAllow)
+	hasNewKeys := discovered && checksClaims && provider.JWKSURI != m.KnownKeys[m.Entry.OIDCIssuer]
 	m.differs = patch != nil || hasNewKeys
 	m.Patch = cmp.Or(patch, &wire.SitePatch{})
 	m.Patch.AcceptTerms, m.Patch.Email = in.AcceptTerms, in.Email

@@ -27,6 +27,9 @@ func newDifference(s site, entry *wire.SiteEntry, stored *wire.SiteSpec) differe
 		raw, _ := json.Marshal(stored)              // it has only JSON values
 		_ = json.Unmarshal(raw, &d.stored.SiteSpec) // this is a deep copy, which Normalize may change
 		Normalize(d.stored)                         // a value that it refuses cannot equal the entry's
+		if AllowsEveryAccount(d.stored.OIDCAllow) {
+			d.stored.OIDCAllow = nil // an entry that omits it loses nothing
+		}
 	}
 	return d
 }
@@ -139,6 +142,9 @@ func (d difference) addOptions(patch *wire.SitePatch) {
 func (d difference) isStored(f Field) bool {
 	if f.Name == "proxy_headers" { // Read omits the default
 		return d.wanted.ProxyHeaders == cmp.Or(d.stored.ProxyHeaders, wire.ProxyHeadersSet)
+	}
+	if f.Name == "oidc_allow" && AllowsEveryAccount(d.wanted.OIDCAllow) { // another issuer needs it again
+		return d.stored.OIDCAllow == nil && d.wanted.OIDCIssuer != "" && d.wanted.OIDCIssuer == d.stored.OIDCIssuer
 	}
 	return reflect.DeepEqual(f.value(d.wanted).Interface(), f.value(d.stored).Interface())
 }

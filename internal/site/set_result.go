@@ -134,6 +134,7 @@ func (m *Member) NamedRemovals() *wire.SitePatch {
 		return nil
 	}
 	named.Public = m.Patch.Public
+	named.OIDCAllow = m.Patch.OIDCAllow
 	for _, text := range m.Entry.Without {
 		name, _, _ := strings.Cut(text, "=")
 		for _, f := range Fields() {

@@ -78,7 +78,7 @@ func newSetFleet(t *testing.T, entries ...string) *setFleet {
 func TestADeletedLineOpensNoSite(t *testing.T) {
 	const (
 		server = `"auth_url":"http://10.0.0.3:80/"`
-		oidc   = `"oidc_issuer":"https://id.test","oidc_client_id":"app","oidc_client_secret":"s"`
+		oidc   = `"oidc_issuer":"https://id.test","oidc_client_id":"app","oidc_client_secret":"s","oidc_allow":["*"]`
 	)
 	for _, c := range []struct {
 		// before and after are the fields besides kept. name is "" if the change is harmless.

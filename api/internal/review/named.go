@@ -8,6 +8,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
+	"github.com/org/envoy-control-plane/internal/site"
 )
 
 // Named has the removals that the caller asks for explicitly. They are no findings.
@@ -80,6 +81,9 @@ func namedByPatch(patch *wire.SitePatch) (kinds impact.ProtectionKind) {
 		if named := protectionFields[field]; named != 0 {
 			kinds |= named | impact.Block // the option may be invalid, and fail closed
 		}
+	}
+	if site.AllowsEveryAccount(patch.OIDCAllow) {
+		kinds |= impact.TokenRules | impact.Block
 	}
 	if len(patch.Public) > 0 {
 		kinds |= anyLogin

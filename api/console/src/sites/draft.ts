@@ -129,10 +129,17 @@ function loginPatch(draft: Draft, stored: Draft): SitePatch {
     ...(uses(draft, "oidc") && {
       oidc_issuer: required("oidc", "oidc_issuer"), oidc_client_id: required("oidc", "oidc_client_id"), oidc_client_secret: required("oidc", "oidc_client_secret"),
       oidc_providers: Object.values(endpoints).some(Boolean) ? { [draft.oidc_issuer.trim()]: endpoints } : undefined,
-      ...changed(draft, stored, "oidc_allow"),
+      ...accountsPatch(draft, stored),
     }),
     ...(uses(draft, "auth_url") && { auth_url: required("auth_url", "auth_url"), ...changed(draft, stored, "auth_signin") }),
     ...(uses(draft, "forward_auth") && { forward_auth: required("forward_auth", "forward_auth") }),
     ...(uses(draft, "auth_url", "forward_auth") && changed(draft, stored, "forward_auth_header")),
   };
+}
+
+/** Only * admits every account: an emptied list is sent as it is, and another issuer needs the list again. */
+function accountsPatch(draft: Draft, stored: Draft): SitePatch {
+  const accounts = lines.parse(draft.oidc_allow) as string[] | null;
+  if (!accounts) return stored.oidc_allow ? { oidc_allow: [] } : {};
+  return draft.oidc_issuer.trim() === stored.oidc_issuer ? changed(draft, stored, "oidc_allow") : { oidc_allow: accounts };
 }

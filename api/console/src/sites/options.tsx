@@ -57,7 +57,7 @@ function singleSignOn({ input, area, check }: Controls, draft: Draft, stored: Dr
       <div class="fields">{input("authorization_endpoint", "Authorization endpoint", kept)}{input("token_endpoint", "Token endpoint", kept)}</div>
       <div class="fields">{input("jwks_uri", "JWKS URI", kept)}{input("end_session_endpoint", "End session endpoint (optional)", kept)}</div>
       {check("no_groups_scope", "The provider does not list the scope groups", "See its scopes_supported. Enter the endpoints too.")}
-      {area("oidc_allow", "Allowed accounts", "One CLAIM=VALUE per line, such as email=ann@example.com, or email=@example.com for a domain. Without any, every account can sign in.")}
+      {area("oidc_allow", "Allowed accounts", "One CLAIM=VALUE per line, such as email=ann@example.com, or email=@example.com for a domain. Enter * to admit every account of the provider.")}
     </>
   );
 }
