@@ -88,7 +88,7 @@ func TestSiteChangesNameTheirRemovals(t *testing.T) {
 		`"rate_limit":"5/s","max_body":"1MB"}`).is(200)
 	for _, patch := range []string{
 		`{"compress":true}`, `{"path":["/api=10.0.0.6:80"]}`, `{"public":["/hooks"]}`, `{"rate_limit":"50/s"}`, `{"rate_limit":null}`, `{"max_body":null}`,
-		`{"public":null}`, `{"basic_auth_user":null,"forward_auth":"http://10.0.0.7:80"}`, `{"forward_auth":null}`, `{"allow":null}`,
+		`{"public":null}`, `{"basic_auth_user":null,"forward_auth":"http://10.0.0.7:80/check"}`, `{"forward_auth":null}`, `{"allow":null}`,
 	} {
 		hasMistakes(t, decoded[wire.SiteChanged](r.patchSite("?probe=refuse", patch), 200).Change.Notices)
 	}

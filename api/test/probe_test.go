@@ -210,13 +210,13 @@ func TestProbeFindings(t *testing.T) {
 			"new path", working, `"path":["/api=10.0.0.6:1"]`, "refuse wait",
 			"unreachable: app.example.com /api: 10.0.0.6:1 refused the connection from" + old,
 		},
-		{"working authorization server", working, login + `500"`, "", ""},
+		{"working authorization server", working, login + `500/check"`, "", ""},
 		{
-			"dead authorization server", working, login + `1"`, "refuse wait",
+			"dead authorization server", working, login + `1/check"`, "refuse wait",
 			"unreachable: " + site + "the authorization server 10.0.0.7:1 refused the connection from" + old,
 		},
 		{
-			"authorization server in an outage", working + "," + login + `2"`, login + `1"`, "",
+			"authorization server in an outage", working + "," + login + `2/check"`, login + `1/check"`, "",
 			"failing: " + site + "the authorization server 10.0.0.7:1 refused the connection from proxy edge-1; 10.0.0.7:2 hangs",
 		},
 		{"loop", working, targets("127.0.0.1:80"), "refuse wait", "unreachable: " + site + "127.0.0.1:80" + loops},
@@ -512,7 +512,7 @@ func TestProbeOfRawListeners(t *testing.T) {
 
 func TestProbeSite(t *testing.T) {
 	t.Parallel()
-	r, _ := newProbingRig(t, targets("10.0.0.5:404", "10.0.0.6:1")+`,"forward_auth":"http://10.0.0.7:500"`)
+	r, _ := newProbingRig(t, targets("10.0.0.5:404", "10.0.0.6:1")+`,"forward_auth":"http://10.0.0.7:500/check"`)
 	got := decoded[wire.SiteProbe](r.post(exposedPath+"/probe", ""), 200)
 	want := []wire.ProbeResult{
 		{Rule: "/", Backend: "10.0.0.5:404", Status: 404, Detail: "responds with 404"},

@@ -133,7 +133,7 @@ func (g siteGenerator) addAccessControl(e *wire.SiteEntry) {
 		e.AuthURL, e.AuthSignin = g.oneOf("http://10.0.0.3:80/check", "http://10.0.0.3:81/"), g.maybe("https://login.test/")
 		e.ForwardAuthHeader = g.some("X-User")
 	case 1:
-		e.ForwardAuth, e.ForwardAuthHeader = "http://10.0.0.3:4180", g.some("X-User")
+		e.ForwardAuth, e.ForwardAuthHeader = "http://10.0.0.3:4180/check", g.some("X-User")
 	}
 	e.Public = g.some("/api/status", "/health", "/hooks")
 	unset := map[string]bool{

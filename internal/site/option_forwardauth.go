@@ -3,6 +3,7 @@ package site
 import (
 	"errors"
 	"net/url"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -62,25 +63,28 @@ func (s site) usesAuthBackend(http object) bool {
 }
 
 // parseForwardAuth returns the server as a target, and the prefix for the paths of requests.
-func parseForwardAuth(text string) (target, path string, err error) {
+func parseForwardAuth(text string) (target, prefix string, err error) {
 	u, err := url.Parse(strings.TrimSpace(text))
 	switch {
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
-		return "", "", errors.New("must be a URL such as http://10.0.0.9:4180")
+		return "", "", errors.New("must be a URL such as http://10.0.0.9:9091/check")
 	case u.User != nil || u.RawQuery != "" || u.Fragment != "":
 		return "", "", errors.New("must have no user name, query or fragment, because each request's path is appended to it")
 	}
-	if path = u.EscapedPath(); path == "/" {
-		path = ""
+	if prefix = u.EscapedPath(); prefix == "/" {
+		prefix = ""
 	}
 	target, err = ParseTarget(u.Scheme + "://" + u.Host)
-	return target, path, err
+	return target, prefix, err
 }
 
 func (p *Plan) writeForwardAuth(to object) error {
 	in, stored := p.patch, authField(to)
 	switch {
 	case in.ForwardAuth != "" || in.AuthURL != "":
+		if err := p.checkForwardAuthPath(); err != nil {
+			return err
+		}
 		if err := p.writeAuthServer(to, stored); err != nil {
 			return err
 		}
@@ -107,6 +111,26 @@ func (p *Plan) writeForwardAuth(to object) error {
 	return nil
 }
 
+// checkForwardAuthPath refuses a URL without a path, unless the site already has it. The request's own path
+// would choose the server's endpoint, and a health check responds with 200 to anybody.
+func (p *Plan) checkForwardAuthPath() error {
+	if p.patch.ForwardAuth == "" {
+		return nil
+	}
+	target, prefix, _ := parseForwardAuth(p.patch.ForwardAuth) // Normalize has checked it
+	if path.Clean("/"+prefix) != "/" {
+		return nil
+	}
+	var stored wire.SiteSpec
+	p.before.readOptions(&stored)
+	if oldTarget, oldPrefix, _ := parseForwardAuth(stored.ForwardAuth); target == oldTarget && prefix == oldPrefix {
+		return nil
+	}
+	return invalid("forward_auth", "the URL has no path, so a visitor could request /ping or any other open page of the "+
+		"authentication server, and be admitted; add the path under which the server checks requests, or for "+
+		"oauth2-proxy and other servers with one fixed URL, use --auth-url (in the API, auth_url)")
+}
+
 // writeAuthServer writes forward_auth or auth_url. Replacing one with the other keeps the headers that
 // the backend trusts.
 func (p *Plan) writeAuthServer(to object, stored string) error {
@@ -127,21 +151,21 @@ func (p *Plan) writeAuthServer(to object, stored string) error {
 	}
 	auth, server := at(to, "extAuth"), objectRef{Kind: backendKind, Name: p.after.name("-auth")}.backendRef()
 	http := at(auth, "http")
-	var target, path string // Normalize has checked both URLs
+	var target, prefix string // Normalize has checked both URLs
 	if field == "auth_url" {
 		target, _ = authURLTarget(p.patch.AuthURL)
 		at(at(to, settingsField), "extAuth")["url"] = p.patch.AuthURL
 		http["backendRefs"] = []object{objectRef{Kind: backendKind, Name: policyapi.SettingsMarker}.backendRef(), server}
 		delete(auth, "headersToExtAuth")
 	} else {
-		target, path, _ = parseForwardAuth(p.patch.ForwardAuth)
+		target, prefix, _ = parseForwardAuth(p.patch.ForwardAuth)
 		delete(get[object](to, settingsField), "extAuth")
 		if !own || field != stored {
 			http["backendRefs"] = []object{server}
 			auth["headersToExtAuth"] = []string{"cookie", "accept", "x-forwarded-for", "x-forwarded-proto"}
 		}
 	}
-	if http["path"] = path; path == "" {
+	if http["path"] = prefix; prefix == "" {
 		delete(http, "path")
 	}
 	return p.writeEndpoints(policyapi.LabelExposePolicy, p.after.authBackendID(), []string{target})

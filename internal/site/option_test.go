@@ -87,13 +87,13 @@ func TestEditsToPoliciesSurvive(t *testing.T) {
 		deny  = `{"action":"Deny","principal":{"clientCIDRs":["10.6.6.6/32"]}}`
 		total = `{"limit":{"requests":7,"unit":"Day"}}`
 	)
-	f.patch(`{"allow":["10.1.2.3/8"],"forward_auth":"http://10.0.0.9:4180/","rate_limit":"1/s","health_check":"/a"}`)
+	f.patch(`{"allow":["10.1.2.3/8"],"forward_auth":"http://10.0.0.9:4180/check","rate_limit":"1/s","health_check":"/a"}`)
 	f.edit(securityID, `"rules":[`, `"rules":[`+deny+`,`)
 	f.edit(securityID, `"extAuth":{`, `"cors":{},"extAuth":{"timeout":"1s",`)
 	f.edit(trafficID, `"rules":[`, `"rules":[`+total+`,`)
 	f.edit(trafficID, `"active":{`, `"active":{"interval":"1s",`)
 	f.edit(trafficID, `"spec":{`, `"spec":{"loadBalancer":{"type":"Random"},`)
-	f.patch(`{"allow":["192.0.2.1"],"forward_auth":"http://auth","rate_limit":"2/h","health_check":"/b"}`, "sticky")
+	f.patch(`{"allow":["192.0.2.1"],"forward_auth":"http://auth/check","rate_limit":"2/h","health_check":"/b"}`, "sticky")
 	f.has(securityID, `"rules":[`+deny+`,{`, `"timeout":"1s"`, "192.0.2.1/32", "!10.0.0.0", `"defaultAction":"Deny"`)
 	f.has(trafficID, total, `"interval":"1s"`, "Random", "!Second")
 	f.refuses(`{"sticky":true}`, "sticky")
@@ -109,6 +109,27 @@ func TestEditsToPoliciesSurvive(t *testing.T) {
 	f.patch(`{"tls":{"mode":"none"}}`)
 	f.edit("SecurityPolicy/default/mine", `"https"`, `"http"`)
 	f.refuses(`{"tls":{"secret":"cert"}}`, "tls")
+}
+
+func TestNewForwardAuthNeedsAPath(t *testing.T) {
+	f := newFleet(t)
+	refuses := func(url string) {
+		t.Helper()
+		e, _ := errors.AsType[*Error](f.try(`{"forward_auth":"`+url+`"}`, true))
+		if e == nil || e.Code != wire.CodeInvalid || e.Path != "forward_auth" || !strings.Contains(e.Detail, "--auth-url") {
+			t.Errorf("%s gives %+v", url, e)
+		}
+	}
+	for _, path := range []string{"", "/", "//", "/.", "/a/.."} {
+		refuses("http://auth" + path)
+	}
+	f.patch(`{"forward_auth":"http://auth/check"}`)
+	refuses("http://auth")
+
+	f.edit(securityID, `,"path":"/check"`, "") // as earlier releases have stored it
+	f.patch(`{"forward_auth":"http://auth/","forward_auth_header":["X-User"]}`)
+	f.hasSpec(plainSpec + `,"forward_auth":"http://auth:80","forward_auth_header":["X-User"]}`)
+	refuses("http://other")
 }
 
 func TestRateLimitCountsLoginsAndNetworks(t *testing.T) {
@@ -226,6 +247,9 @@ func FuzzOptions(f *testing.F) {
 		}
 		x := newFleet(t)
 		body, _ := json.Marshal(patch)
+		if e, _ := errors.AsType[*Error](x.try(string(body), false)); e != nil && strings.Contains(e.Detail, "has no path") {
+			return
+		}
 		x.patch(string(body))
 		before := maps.Clone(x.stored)
 		body, _ = json.Marshal(x.result.Spec)

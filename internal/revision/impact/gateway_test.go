@@ -24,7 +24,7 @@ func jwt(route, issuer string) string {
 func TestExposedSites(t *testing.T) {
 	const (
 		https   = `a.test targets: ["https://10.0.0.5:80"]`
-		auth    = `a.test forward_auth: "http://10.0.0.7:80"`
+		auth    = `a.test forward_auth: "http://10.0.0.7:80/check"`
 		port    = "a.test / [B] backend 10.0.0.5:80 -> 10.0.0.5:81"
 		added   = "new.test / [] added on port 80: backend 10.0.0.9:80"
 		withTLS = "new.test / [] added on port 443: backend 10.0.0.9:80; added on port 80: redirect"
@@ -51,7 +51,7 @@ func TestExposedSites(t *testing.T) {
 		{"rate limit", `a.test rate_limit: 9/s`, `a.test rate_limit: 1/s`, "a.test / [S] rate limit changed", "rate limit"},
 		{"login added", "", auth, "a.test / [S] login added", "login of a.test"},
 		{"login removed", auth, "", "a.test / [S] login removed", "login of a.test"},
-		{"auth server", auth, `a.test forward_auth: "http://10.0.0.8:80"`, "a.test / [S] login changed", "login of a.test"},
+		{"auth server", auth, `a.test forward_auth: "http://10.0.0.8:80/check"`, "a.test / [S] login changed", "login of a.test"},
 		{"JWKS server", jwt("a.test", "one.test"), jwt("a.test", "two.test"), "a.test / [S] login changed", "login of a.test"},
 		{"policy without a route", "", jwt("later", "one.test"), "", "SecurityPolicy/default/later"},
 		{"certificate", "", `b.test tls: {secret: other}`, "b.test / [O] certificate changed", "certificate of b.test"},
@@ -59,7 +59,7 @@ func TestExposedSites(t *testing.T) {
 		{"new site with TLS", "", fresh + secure, withTLS, ""},
 		{"new site with ACME", "", fresh + ", tls: {secret: new.test}", withTLS, ""},
 		{"new site with a limit", "", fresh + plain + ", rate_limit: 1/s", added, ""},
-		{"new site with a login", "", fresh + plain + `, forward_auth: "http://10.0.0.7:80"`, added, "SecurityPolicy"},
+		{"new site with a login", "", fresh + plain + `, forward_auth: "http://10.0.0.7:80/check"`, added, "SecurityPolicy"},
 		{"new port", "", fresh + plain + ", http_port: 81", "new.test / [] added on port 81: backend 10.0.0.9:80", ""},
 		{"shadow", "", `x.wild.test targets: ["10.0.0.9:80"]` + plain, "x.wild.test / [] added on port 80: backend 10.0.0.9:80", "from *.wild.test"},
 		{"deleted", "", "b.test", "b.test / [deleted] no longer served", "removes"},

@@ -38,7 +38,7 @@ func TestLostProtectionsOfSites(t *testing.T) {
 		{"another range", plain + allow, plain + ", allow: [192.168.0.0/16]", "", ""},
 		{"limits", secure + ", rate_limit: 9/s, max_body: 1MB", secure, "", "a.test / > /: rate limit | a.test / > /: body limit"},
 		{"another rate", plain + ", rate_limit: 9/s", plain + ", rate_limit: 99/s", "", ""},
-		{"server", plain + `, forward_auth: "http://10.0.0.7:80"`, plain, "", "a.test / > /: authorization server"},
+		{"server", plain + `, forward_auth: "http://10.0.0.7:80/check"`, plain, "", "a.test / > /: authorization server"},
 		{"to HTTPS", plain + allow, secure + allow, "", ""},
 		{"to open HTTPS", plain + allow, secure, "", "a.test / > /: allow list"},
 		{"to open HTTP", secure + allow, plain, "", "a.test / > /: allow list"},

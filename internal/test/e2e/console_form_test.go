@@ -136,7 +136,9 @@ func (f *siteForm) chooseLogin() {
 	f.invalid("auth_url", "must not be empty")
 	f.choose("forward_auth")
 	f.paste("[name=forward_auth]", "http://"+f.backend)
-	f.sends(fmt.Sprintf(`{"rate_limit": "100/s", "basic_auth": null, "auth_url": null, "forward_auth": "http://%s"}`, f.backend))
+	f.invalid("forward_auth", "has no path")
+	f.paste("[name=forward_auth]", "http://"+f.backend+"/check")
+	f.sends(fmt.Sprintf(`{"rate_limit": "100/s", "basic_auth": null, "auth_url": null, "forward_auth": "http://%s/check"}`, f.backend))
 	f.press("Apply")
 	f.shows(".settings", "removed Forward authentication http")
 }

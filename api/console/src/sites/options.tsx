@@ -37,7 +37,7 @@ function access(controls: Controls, draft: Draft, stored: Draft) {
       {uses(draft, "oidc") && singleSignOn(controls, draft, stored)}
       {uses(draft, "auth_url") && input("auth_url", "Authentication URL", { placeholder: "http://10.0.0.9:4180/oauth2/auth" }, "It must admit each request with a 2xx status.")}
       {uses(draft, "auth_url") && input("auth_signin", "Sign-in URL", { placeholder: "none" }, "Where visitors go when the authentication URL responds with 401.")}
-      {uses(draft, "forward_auth") && input("forward_auth", "Forward authentication", { placeholder: "http://10.0.0.9:4180" }, "The request's path is appended to this URL, which must respond with 200.")}
+      {uses(draft, "forward_auth") && input("forward_auth", "Forward authentication", { placeholder: "http://10.0.0.9:9091/check" }, "The request's path is appended to this URL's own path. The server must respond with 200.")}
       {uses(draft, "auth_url", "forward_auth") && input("forward_auth_header", "Headers to copy from its response", { placeholder: "Remote-User, Remote-Groups, Remote-Email, Remote-Name" })}
       {(draft.login || draft.public || stored.public) && area("public", "Public paths (optional)", "One prefix per line, such as /webhooks. They need no login, but the allowed client addresses still apply.")}
       {input("allow", "Allowed client addresses", { placeholder: "all" }, "Addresses or ranges such as 203.0.113.0/24, separated by commas.")}
