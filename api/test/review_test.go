@@ -175,9 +175,11 @@ func harms(t *testing.T) []harm {
 			r.exposeWithProvider("other.example.com", "https://mock.test/t", "")
 			r.exposeWithProvider("other.example.com", "https://id.test/t", "")
 		}, []harmfulWrite{
-			{"patchSite", "", `{"compress":true,` + providerAt("https://mock.test/t") + "}", reportedOnRequest},
-			{"putSites", "", "{" + providerAt("https://mock.test/t") + "," + set(`"service":"web"`)[1:], reportedOnRequest},
-			{"changeFleet", "", "{" + providerAt("https://mock.test/t") + "}", reportedOnRequest},
+			{"patchSite", "", `{"compress":true,` + providerAt("https://mock.test/t") + "}", alwaysRefused},
+			{"patchSite", force, `{"compress":true,` + providerAt("https://mock.test/t") + "}", reportedOnRequest},
+			{"putSites", "", "{" + providerAt("https://mock.test/t") + "," + set(`"service":"web"`)[1:], alwaysRefused},
+			{"changeFleet", "", "{" + providerAt("https://mock.test/t") + "}", alwaysRefused},
+			{"changeFleet", force, "{" + providerAt("https://mock.test/t") + "}", reportedOnRequest},
 			{"rollbackFleet", "", `{"to":2}`, reportedOnRequest},
 		}},
 		{"preference without localities", wire.CodePreferenceIneffective, func(*rig) {}, []harmfulWrite{

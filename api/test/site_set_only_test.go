@@ -88,11 +88,31 @@ func TestAMovedProviderIsAFinding(t *testing.T) {
 	r.putSites("", setOf(plainEntry("open.test"))).is(200)
 	r.exposeWithProvider("blue.test", "https://id.test/t", "").findsNothing()
 	r.exposeWithProvider("red.test", "https://ID.test:443/v2/t", "").findsNothing()
-	moved := r.exposeWithProvider("red.test", "https://mock.test/t", "")
+	moved := r.exposeWithProvider("red.test", "https://mock.test/t", "?force=true")
 	moved.finds(wire.CodeProviderMoved, "from id.test to mock.test (token_endpoint)", "blue.test, red.test")
 	if strings.Contains(reviewed(moved)[0], "open.test") {
 		t.Errorf("the finding names a site without a login: %s", reviewed(moved))
 	}
 	r.exposeWithProvider("red.test", "https://mock.test/t", "").findsNothing()
-	r.exposeWithProvider("red.test", "https://mock.test:8443/t", "?probe=off").finds(wire.CodeProviderMoved, "from mock.test to mock.test:8443")
+	r.exposeWithProvider("red.test", "https://mock.test:8443/t", "?probe=off&force=true").finds(wire.CodeProviderMoved, "from mock.test to mock.test:8443")
+}
+
+func TestAWriteMovesNoProviderForOtherSites(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withEnvoy, withSealer).withFleet()
+	r.exposeWithProvider("blue.test", "https://old.test/t", "")
+	r.exposeWithProvider("blue.test", "https://id.test/t", "").finds(wire.CodeProviderMoved, "blue.test")
+	r.exposeWithProvider("red.test", "https://id.test/t", "")
+
+	moved := providerAt("https://mock.test/t")
+	for _, query := range []string{"", "?dry_run=true", "?probe=off"} {
+		refusal := r.send(http.MethodPatch, fleetPath+"/sites/red.test"+query, "{"+moved+"}")
+		refusal.refused(wire.CodeProviderMoved)
+		contains(t, refusal.raw, "client secrets of blue.test;", "force")
+	}
+	entry := func(host string) string {
+		return `{"host":"` + host + `","service":"web","tls":{"mode":"none"},"oidc_issuer":"https://id.test","oidc_client_id":"app"}`
+	}
+	r.putSites("", "{"+moved+","+setOf(entry("red.test"))[1:]).refused(wire.CodeProviderMoved)
+	r.putSites("", "{"+moved+","+setOf(entry("red.test"), entry("blue.test"))[1:]).is(200)
 }

@@ -115,7 +115,7 @@ const (
 	CodeSecretReplaced        Code = "secret_replaced"        // a bundle replaces the value of a secret that was stored separately
 	CodeCredentialExposed     Code = "credential_exposed"     // a header value that viewers can read seems to be a credential
 	CodeSharedService         Code = "shared_service"         // a fleet starts to use a service that another fleet uses, or whose operator wrote it
-	CodeProviderMoved         Code = "provider_moved"         // an OIDC provider's endpoints move to another host
+	CodeProviderMoved         Code = "provider_moved"         // an OIDC provider's endpoints move to another host; if that affects sites outside the request, it needs force
 	CodePreferenceIneffective Code = "preference_ineffective" // a preference for the nearest endpoints has no effect, or works badly
 	CodeChangeQueued          Code = "change_queued"          // a new revision waits until an overdue rollout has baked
 	CodePauseEnded            Code = "pause_ended"            // a new revision also rolls out the change of a paused rollout

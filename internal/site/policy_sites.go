@@ -6,6 +6,9 @@ import (
 	"slices"
 )
 
+// SecurityPolicyID returns the ID of the document that has a site's login.
+func SecurityPolicyID(host string) string { return site{host: host}.id(security) }
+
 // PolicySites returns the hostnames of the routes and listeners that a stored policy targets, for a message.
 // The policy's ID stands for the targets that have none, and for those that it selects by label.
 func PolicySites(id string, documents Lookup) (names []string) {

@@ -75,6 +75,7 @@ func (p *pipeline) scope() review.Scope {
 		scope.Awaited = ch.Request.With.Secrets
 		scope.Placeholders = ch.Placeholders
 		scope.WritesTLS = slices.ContainsFunc(ch.Command.GetUpsert(), isListenerWithSecrets)
+		scope.SendsProviders = len(ch.Request.OIDCProviders) > 0
 		if p.Kind == review.Edit { // the caller of a revert has never seen its change set
 			scope.Named = ch.namedRemovals()
 		}

@@ -56,7 +56,9 @@ type Scope struct {
 	Placeholders []string
 	// WritesTLS means that the write has a listener with secrets.
 	WritesTLS bool
-	Named     Named
+	// SendsProviders means that the write has the endpoints of OIDC providers.
+	SendsProviders bool
+	Named          Named
 }
 
 // Change is one attempt at a write.

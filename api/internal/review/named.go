@@ -20,6 +20,8 @@ type Named struct {
 	Sites map[string]*wire.SitePatch
 	// Written and Deleted are the IDs of the request's documents.
 	Written, Deleted []string
+	// Listed has the IDs of the SecurityPolicies of a set's sites, including the unchanged ones.
+	Listed []string
 	// OnlyDeletes means that the request deletes something, and writes nothing.
 	OnlyDeletes bool
 }

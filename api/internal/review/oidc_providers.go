@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"maps"
 	"net"
 	"net/url"
@@ -23,26 +24,43 @@ import (
 // movedProviders finds the OIDC providers whose endpoints move to another host. A fleet records a provider
 // once, so a write for one site also decides where the other sites send their users and client secrets.
 func (r *Review) movedProviders(context.Context) ([]wire.FieldError, error) {
-	if r.from == r.to {
-		return nil, nil
-	}
-	before := gateway.OIDCProviders(revert.Inputs(r.from), nil)
-	after := gateway.OIDCProviders(revert.Inputs(r.to), nil)
 	var details []string
-	for _, issuer := range slices.Sorted(maps.Keys(after)) {
-		moves := describeMoves(before[issuer], after[issuer])
-		if moves == "" {
-			continue
-		}
-		sites := sitesOfIssuer(r.to, issuer)
-		if more := len(sites) - maxFindings; more > 0 {
-			sites = append(sites[:maxFindings], fmt.Sprintf("and %d more", more))
-		}
+	for issuer, moves := range r.providerMoves() {
 		details = append(details, fmt.Sprintf("the OIDC provider %s moves %s; this affects the logins and client secrets of %s; "+
 			"unless the provider has really moved, restore its endpoints and replace any secret that was sent there",
-			issuer, moves, strings.Join(sites, ", ")))
+			issuer, moves, sitesOfIssuer(r.to, issuer, nil)))
 	}
 	return list(wire.CodeProviderMoved, details, "further OIDC providers move"), nil
+}
+
+// providersMovedForOthers is like movedProviders, for the sites that the write does not mention.
+func (r *Review) providersMovedForOthers(context.Context) ([]wire.FieldError, error) {
+	named := r.change.Named
+	var details []string
+	for issuer, moves := range r.providerMoves() {
+		if sites := sitesOfIssuer(r.to, issuer, slices.Concat(named.Written, named.Listed)); sites != "" {
+			details = append(details, fmt.Sprintf("the OIDC provider %s would move %s, which also redirects the logins and "+
+				"client secrets of %s; correct its endpoints, or if it has really moved, use force", issuer, moves, sites))
+		}
+	}
+	return list(wire.CodeProviderMoved, details, "further OIDC providers would move"), nil
+}
+
+// providerMoves yields the issuers whose endpoints move, each with the result of describeMoves.
+func (r *Review) providerMoves() iter.Seq2[string, string] {
+	return func(yield func(issuer, moves string) bool) {
+		if r.from == r.to {
+			return
+		}
+		before := gateway.OIDCProviders(revert.Inputs(r.from), nil)
+		after := gateway.OIDCProviders(revert.Inputs(r.to), nil)
+		for _, issuer := range slices.Sorted(maps.Keys(after)) {
+			moves := describeMoves(before[issuer], after[issuer])
+			if moves != "" && !yield(issuer, moves) {
+				return
+			}
+		}
+	}
 }
 
 // describeMoves names the old and new hosts of the endpoints that both versions have, or returns "".
@@ -88,15 +106,24 @@ func serverOf(endpoint string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// sitesOfIssuer returns the sorted names of the sites whose policies use an issuer's recorded endpoints.
-func sitesOfIssuer(rev *fsm.Revision, issuer string) (sites []string) {
+// sitesOfIssuer lists the sites whose policies use an issuer's recorded endpoints, or returns "". It skips
+// the policies whose IDs are in except.
+func sitesOfIssuer(rev *fsm.Revision, issuer string, except []string) string {
+	var sites []string
 	documents := fleetstate.Documents(rev)
 	for res := range rev.Resources(fsm.TypeDocument) {
 		id := res.GetName()
-		if strings.HasPrefix(id, "SecurityPolicy/") && slices.Contains(oidcdiscovery.Issuers([]json.RawMessage{documents(id)}), issuer) {
+		if !strings.HasPrefix(id, "SecurityPolicy/") || slices.Contains(except, id) {
+			continue
+		}
+		if slices.Contains(oidcdiscovery.Issuers([]json.RawMessage{documents(id)}), issuer) {
 			sites = append(sites, site.PolicySites(id, documents)...)
 		}
 	}
 	slices.Sort(sites)
-	return slices.Compact(sites)
+	sites = slices.Compact(sites)
+	if more := len(sites) - maxFindings; more > 0 {
+		sites = append(sites[:maxFindings], fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(sites, ", ")
 }

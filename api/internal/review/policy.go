@@ -34,6 +34,7 @@ type check struct {
 var checks = [...]check{
 	{find: (*Review).lostCertificates, policy: unlessForced, refusal: refuseImmediately, everyAttempt: true},
 	{find: (*Review).unusableLiveData, policy: unlessForcedOrRestored, refusal: refuseImmediately, everyAttempt: true},
+	{find: (*Review).providersMovedForOthers, policy: ifProvidersAreSent, refusal: refuseImmediately, everyAttempt: true},
 	{find: (*Review).removals, policy: unlessNamed, refusal: refuseAfterProbes},
 	{find: (*Review).planProbes, policy: byProbeMode},
 	{find: (*Review).revertedBefore, policy: afterRevert},
@@ -91,6 +92,14 @@ func unlessForcedOrRestored(r *Review) action {
 		return skip
 	}
 	return enforce
+}
+
+// ifProvidersAreSent spares reverts and rollbacks, which restore endpoints that the fleet has had.
+func ifProvidersAreSent(r *Review) action {
+	if r.intent.Kind == Edit && r.change.SendsProviders && !r.intent.Force {
+		return enforce
+	}
+	return skip
 }
 
 func unlessNamed(r *Review) action {

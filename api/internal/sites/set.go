@@ -76,6 +76,9 @@ func (s *Service) changeSites(c *rest.Call, dry bool) (*rest.Response, error) {
 			return nil, err
 		}
 	}
+	for _, entry := range in.Sites {
+		ch.Named.Listed = append(ch.Named.Listed, site.SecurityPolicyID(entry.Host))
+	}
 	ch.Create = x.bundle.Create
 	ch.Prepare, ch.Verify = x.prepare, x.checkTakeover
 	x.bundle.Change = ch

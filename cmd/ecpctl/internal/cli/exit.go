@@ -190,6 +190,8 @@ func HintFor(err error) string {
 		return "If this is intended, run the command again with --force."
 	case wire.CodeBackendUnreachable, wire.CodeProtectionRemoved, wire.CodeTrafficRemoved:
 		return "If this is intended, run the command again with --no-probe."
+	case wire.CodeProviderMoved:
+		return "If the provider has really moved, run the command again with --force."
 	case wire.CodeRejectedBefore:
 		return `To retry the rejected change, run the command again with --force.`
 	case wire.CodeTokenNotFound:

@@ -122,9 +122,10 @@ func (r *setRun) preview(ctx context.Context) error {
 	return r.f.ExitIf(r.result.Differs && !isTranslatorOnly)
 }
 
-// isSafetyCheck reports whether a change was refused only for its size or its history.
+// isSafetyCheck reports whether a change was refused only for its size, its history or a moved provider.
 func isSafetyCheck(err error) bool {
-	return slices.Contains([]wire.Code{wire.CodeWouldGrow, wire.CodeWouldShrink, wire.CodeWouldEmpty, wire.CodeRejectedBefore}, client.CodeOf(err))
+	codes := []wire.Code{wire.CodeWouldGrow, wire.CodeWouldShrink, wire.CodeWouldEmpty, wire.CodeRejectedBefore, wire.CodeProviderMoved}
+	return slices.Contains(codes, client.CodeOf(err))
 }
 
 func (r *setRun) record(done *wire.SitesChanged) {
