@@ -149,7 +149,7 @@ func TestExposeConverges(t *testing.T) {
 
 	x.run("certificates put infra/all --names a.test").exits(cli.ExitDone)
 	x.converges("expose a.test 10.0.0.5:80 --secret infra/all")
-	x.converges("expose a.test 10.0.0.5:80")
+	x.converges("expose a.test 10.0.0.5:80 --issuer default")
 	x.hasDocuments(all)
 	x.leavesAlone("expose a.test --delete --dry-run").exits(cli.ExitDone).prints("would no longer be renewed")
 	if done := decode[map[string]any](x.run("expose a.test --delete -o json").exits(cli.ExitDone)); done["certificate_deleted"] != "a.test" {

@@ -25,6 +25,12 @@ func (s site) secret() (name string, ambiguous bool) {
 	return wire.ScopedName(ref.Namespace, ref.Name), len(l.TLS.CertificateRefs) > 1
 }
 
+// IsPlain reports whether a site exists, and serves only HTTP. It looks up only the site's ListenerSet.
+func IsPlain(host string, documents Lookup) bool {
+	set := site{host, documents}.listenerSet()
+	return set != nil && !slices.ContainsFunc(set.Spec.Listeners, isRenamedHTTPS)
+}
+
 func (s site) readTLS(spec *wire.SiteSpec, managed bool) {
 	switch secret, ambiguous := s.secret(); {
 	case ambiguous:

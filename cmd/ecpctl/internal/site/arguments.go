@@ -32,6 +32,8 @@ func newChange(f *exposeFlags, args []string) (*site.Change, error) {
 		return nil, cli.Misuse("unexpected argument %q; use --wait=%[1]s", args[len(args)-1])
 	}
 	c.Patch = f.patch(host, args[1:])
+	scheme, _, _ := site.SplitURL(args[0])
+	f.impliesHTTPS = !isPortSite(host) && (scheme == "https" || c.Patch.HTTPSPort != 0)
 	errs := site.Normalize(c.Patch)
 	switch {
 	case errs == nil:
@@ -70,8 +72,8 @@ func isDomain(word string) bool {
 func (f *exposeFlags) patch(host string, targets []string) *wire.SitePatch {
 	p := new(f.settings.Patch)
 	p.TLS = f.settings.TLS()
-	namesDefault := f.namesTLS || len(targets) > 0 // scripts rely on this default
-	if p.TLS == nil && namesDefault && !isPortSite(host) {
+	asksForAutomatic := f.namesTLS || p.AcceptTerms
+	if p.TLS == nil && asksForAutomatic && !isPortSite(host) {
 		p.TLS = &wire.SiteTLS{Mode: wire.TLSAuto}
 	}
 	if f.namesAccessLog && (len(p.AccessLog) == 0 || slices.Equal(p.AccessLog, []string{wire.None})) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/http"
 	"time"
 
 	"github.com/org/envoy-control-plane/api/client"
@@ -13,6 +14,24 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/secret"
 	"github.com/org/envoy-control-plane/internal/site"
 )
+
+// turnOnImpliedHTTPS asks for an automatic certificate if the command implies HTTPS, and the site has none.
+func (e *exposure) turnOnImpliedHTTPS(ctx context.Context) (err error) {
+	if !e.f.impliesHTTPS || e.Patch.TLS != nil {
+		return nil
+	}
+	isPlain := site.IsPlain(e.Host, func(id string) (raw []byte) {
+		raw, err = e.c.GetDocument(ctx, e.Fleet, id, 0)
+		return raw
+	})
+	if isPlain {
+		e.Patch.TLS = &wire.SiteTLS{Mode: wire.TLSAuto}
+	}
+	if client.CodeOf(err).Status() == http.StatusNotFound { // a new site gets a certificate anyway
+		return nil
+	}
+	return err
+}
 
 // followCertificate records the state of the site's certificate. With --wait, it first waits until
 // the certificate is issued and the proxies have it.

@@ -29,6 +29,8 @@ type exposeFlags struct {
 	print, remove bool
 	// These record which flags were given.
 	namesTLS, namesAccessLog, namesSetting bool
+	// impliesHTTPS means that the command has --https-port or an HTTPS URL, which a plain site cannot serve.
+	impliesHTTPS bool
 	// reportsMissing means that the caller reports a missing site, so expose does not mention it.
 	reportsMissing bool
 }
@@ -74,7 +76,8 @@ func ExposeCommand(env *cli.Env) *cobra.Command {
 		}
 		f.namesTLS = slices.ContainsFunc([]string{"no-tls", "secret", "issuer"}, flags.Changed)
 		f.namesAccessLog = flags.Changed("access-log")
-		f.namesSetting = f.namesTLS || slices.ContainsFunc([]string{"gateway", "bind", "http-port", "https-port", "access-log"}, flags.Changed)
+		settings := []string{"gateway", "bind", "http-port", "https-port", "access-log", "accept-terms"}
+		f.namesSetting = f.namesTLS || slices.ContainsFunc(settings, flags.Changed)
 		if err := f.readOptions(flags); err != nil {
 			return err
 		}
@@ -178,6 +181,9 @@ func (e *exposure) send(ctx context.Context) (err error) {
 		done, err = e.c.DeleteSite(ctx, e.Fleet, e.Host, options, query)
 	} else {
 		e.Patch.SiteChangeOptions = options
+		if err := e.turnOnImpliedHTTPS(ctx); err != nil {
+			return err
+		}
 		discover(ctx, e.Env, e.Patch, e.issuer(ctx))
 		err = e.f.Probed(ctx, e.Env, e.c, func(probe string) (err error) {
 			query.Probe = probe
@@ -210,14 +216,6 @@ func (e *exposure) repeat(ctx context.Context) (*wire.Changed, error) {
 // sayChange prints the certificate steps and the change to the fleet.
 func (e *exposure) sayChange() error {
 	done := &e.Result
-	if old := done.Previous; old != nil && !e.f.namesTLS && site.IsAutomatic(done.Spec) && old.TLS != nil && !site.IsAutomatic(old) {
-		keep := "--no-tls"
-		if old.TLS.Secret != "" {
-			keep = "--secret " + wire.ShellWord(old.TLS.Secret)
-		}
-		done.Notices = append(done.Notices, wire.FieldError{Path: "tls", Detail: "the site changes to an automatic certificate, " +
-			"which is the default when targets are given; for its previous setting, add " + keep})
-	}
 	e.sayActions()
 	if done.Change == nil && !e.f.reportsMissing {
 		e.Say("%s is not exposed in fleet %s", e.Host, e.Fleet)
