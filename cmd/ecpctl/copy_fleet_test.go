@@ -32,6 +32,6 @@ func TestCopyOfAFleetWithAPassword(t *testing.T) {
 		exits(cli.ExitDone)
 	x.run(apply).exits(cli.ExitDone).prints("fleet copy: revision 1")
 
-	ecpctl(t, x.server, sites, "sites", "apply", "-f", "-", "--fleet", "other").exits(cli.ExitDone).
-		prints("a.test: password for ann")
+	ecpctl(t, x.server, sites, "sites", "apply", "-f", "-", "--fleet", "other", "-o", "json").exits(cli.ExitDone).
+		prints(`"ann": "`)
 }

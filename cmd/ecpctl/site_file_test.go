@@ -56,7 +56,9 @@ func TestSitesApply(t *testing.T) {
 		prints("fleet edge would be created", "added site shop.example.com", `+ header: "Cache-Control: no-cache, no-store"`).omits("HTTPRoute")
 	x.writesNothing(siteFile, "sites apply --dry-run").exits(cli.ExitDone).omits("password for")
 	x.writesNothing(siteFile, "sites apply --expect-revision 7").exits(cli.ExitFailed)
-	x.with(siteFile, "sites apply -m first").exits(cli.ExitDone).prints("revision 1, 3 sites added", "wiki.example.com: password for ann: ")
+	withoutUser := strings.Replace(siteFile, "basic-auth-user: ann", "", 1)
+	x.with(withoutUser, "sites apply -m first").exits(cli.ExitDone).prints("revision 1, 3 sites added")
+	x.with(siteFile, "sites apply -o json").exits(cli.ExitDone)
 	x.hasCertificates("shop.example.com@edge www.example.com@edge")
 	x.with(siteFile, "sites apply --prune --strict --fail-on-notice").exits(cli.ExitDone).prints("no difference").omits("password for")
 
@@ -81,7 +83,7 @@ func TestSitesApplyRefusals(t *testing.T) {
 	t.Parallel()
 	x := newExposeTest(t)
 	x.writesNothing(strings.Replace(siteFile, "accept-terms", "x-", 1), "sites apply").exits(cli.ExitFailed).complains("accept-terms: true")
-	x.with(siteFile, "sites apply").exits(cli.ExitDone)
+	x.with(siteFile, "sites apply -o json").exits(cli.ExitDone)
 	for _, c := range []struct{ from, to, want string }{
 		{"5/s", "5/week", "stdin:11: shop.example.com: rate-limit: "},
 		{"10.0.0.7:3000", "10.0.0.7", "stdin:10: shop.example.com: targets: "},
@@ -102,6 +104,21 @@ func TestSitesApplyRefusals(t *testing.T) {
 	older := newCanned(t)
 	older.on("GET /version", 200, struct{}{})
 	ecpctl(t, older.url, siteFile, "sites", "apply", "--fleet", "edge", "-f", "-").exits(cli.ExitFailed).complains("upgrade the nodes")
+}
+
+func TestSitesApplyKeepsPasswordsOutOfLogs(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	users := func(names string) string {
+		return "sites: {A.test: {targets: 10.0.0.5:80, no-tls: true, basic-auth-user: [" + names + "]}}"
+	}
+	for _, line := range []string{"sites apply", "sites apply --force", "sites apply -o yaml"} {
+		x.writesNothing(users("ann, bob"), line).exits(cli.ExitFailed).complains("ann of a.test", "htpasswd")
+	}
+	x.writesNothing(users("ann, bob"), "sites diff").exits(cli.ExitDone).complains("htpasswd")
+	x.with(users("ann, bob"), "sites apply -o json").exits(cli.ExitDone).prints(`"passwords"`)
+	x.writesNothing(users("ann, bob, eve"), "sites apply").exits(cli.ExitFailed).complains("eve of a.test")
+	x.with(users("ann"), "sites apply").exits(cli.ExitDone).prints("users removed: bob").withholds("htpasswd")
 }
 
 func TestSitesApplyPrintsPasswordsBeforeAFailedWait(t *testing.T) {

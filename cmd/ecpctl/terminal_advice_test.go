@@ -2,6 +2,7 @@ package main
 
 import (
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -103,4 +104,10 @@ func TestLogsAdviseAPersonOnlyWithoutEntries(t *testing.T) {
 	asPerson(t, s.url, "logs shop.test --fleet edge").exits(cli.ExitDone).prints("access log").omits("envoy.log")
 	s.on(route, 200, wire.RequestLog{Items: []wire.LoggedRequest{{Status: 503}}, Incomplete: true})
 	asPerson(t, s.url, "logs shop.test --fleet edge").exits(cli.ExitDone).prints("some were lost").omits("access log")
+}
+
+func TestSitesApplyShowsPasswordsToAPerson(t *testing.T) {
+	x := newExposeTest(t)
+	dir := write(t, map[string]string{"sites.yaml": "sites: {a.test: {targets: 10.0.0.5:80, no-tls: true, basic-auth-user: ann}}"})
+	asPerson(t, x.server, "sites apply -f "+filepath.Join(dir, "sites.yaml")).exits(cli.ExitDone).prints("a.test: password for ann: ")
 }

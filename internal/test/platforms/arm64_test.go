@@ -53,7 +53,7 @@ func TestMixedCluster(t *testing.T) {
 		})
 		ecpctl := ecpctlFor(t, leader.URL())
 		writeFile(t, sites, fmt.Sprintf(mixedSites, port, 10+i))
-		ecpctl.run(t, "sites", "apply", "--fleet", "edge", "-f", sites, "--wait="+testkit.Patience.String())
+		ecpctl.run(t, "sites", "apply", "--fleet", "edge", "-f", sites, "-o", "json", "--wait="+testkit.Patience.String())
 		ecpctl.run(t, "endpoints", "put", "web", fmt.Sprintf("127.0.0.1:%d", 1+i))
 		ecpctl.run(t, "create", "tenant", leader.ID)
 		ecpctl.run(t, "apply", "--tenant", leader.ID, "--fleet", "raw", "-f", quickstart(t))

@@ -37,6 +37,9 @@ func (env *Env) HasHumanReader() bool {
 	return env.IsInteractive() && terminal(env.Out) != nil
 }
 
+// PrintsToScreen reports whether standard output is a terminal, and not one that a CI system records.
+func (env *Env) PrintsToScreen() bool { return terminal(env.Out) != nil && os.Getenv("CI") == "" }
+
 // terminal returns the stream's file if it is a terminal, or else nil.
 func terminal(stream any) *os.File {
 	if f, ok := stream.(*os.File); ok && term.IsTerminal(int(f.Fd())) {

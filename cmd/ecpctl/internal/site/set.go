@@ -114,6 +114,9 @@ func (r *setRun) preview(ctx context.Context) error {
 	r.record(tried)
 	r.sayPreview()
 	r.sayAdvice(tried)
+	if reason := r.describeLoggedPasswords(tried); reason != "" {
+		r.Note("note: %s\n%s", reason, passwordRemedy)
+	}
 	if err := r.f.Enforce(r.Env, tried.Change.Warnings); err != nil {
 		return err
 	}
@@ -185,14 +188,20 @@ func (r *setRun) noteLeftovers(ctx context.Context, cause error) {
 	r.noteKeptCertificates(r.newCertificates())
 }
 
-// preflight fails if --strict or --fail-on-notice forbids the write.
+// preflight fails if --strict or --fail-on-notice forbids the write, or if it would print passwords into a log.
 func (r *setRun) preflight(ctx context.Context) error {
-	if !r.f.IsStrict() {
+	if !r.f.IsStrict() && !r.mayLogPasswords() {
 		return nil
 	}
 	tried, err := r.send(ctx, r.file.Set, client.ChangeOptions{DryRun: true})
 	if err != nil {
 		return r.explainFailure(err)
+	}
+	if reason := r.describeLoggedPasswords(tried); reason != "" {
+		return cli.WithHint(cli.Unwritten(errors.New(reason)), passwordRemedy)
+	}
+	if !r.f.IsStrict() {
+		return nil
 	}
 	// The write returns the findings again, and may ask about them.
 	r.advise(slices.DeleteFunc(noticesOf(tried), wire.FieldError.IsFinding))

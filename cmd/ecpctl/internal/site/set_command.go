@@ -47,7 +47,8 @@ omits. --prune refuses to delete sites if the file has none, or if it also adds 
 what a mistyped hostname looks like.
 
 Probes, rollouts and exit codes are as for "ecpctl apply". With --wait, the command also waits for the
-certificates. New users' passwords are printed only once.`
+certificates. A new name in basic-auth-user needs a terminal or -o json, which show its generated
+password once. In a pipeline, use basic-auth with a file from htpasswd.`
 
 func sitesApply(env *cli.Env) *cobra.Command {
 	f := &setFlags{}
