@@ -72,7 +72,8 @@ func TestIngressAccessRules(t *testing.T) {
 	}
 	contains(t, decoded[wire.Changed](r.post(changePath+"?dry_run=true", withDocuments("", ingressFor("app", "", "web"))), http.StatusOK).Warnings,
 		"Ingress/default/app", "anyone can reach them")
-	contains(t, decoded[wire.Changed](r.post(fleetPath+"/rollback", `{"to":2}`), http.StatusCreated).Warnings,
+	r.post(fleetPath+"/rollback", `{"to":2}`).opens("loses its allow list")
+	contains(t, decoded[wire.Changed](r.post(fleetPath+"/rollback?force=true", `{"to":2}`), http.StatusCreated).Warnings,
 		"reverts the access annotations of Ingress/default/app")
 }
 

@@ -73,8 +73,7 @@ func TestConvertedIngressLosesItsAllowList(t *testing.T) {
 	gateway := strings.Replace(gatewayWith(plainListener, tlsListener), `"name":"public"`, `"name":"public","annotations":{"ecp.internal/ingress-classes":"nginx"}`, 1)
 	r.post(changePath, withDocuments("", gateway, ingress)).is(201)
 	const replace = `"delete_documents":["Ingress/default/wiki"],`
-	refusal := decoded[wire.Problem](r.post(changePath+"?probe=refuse", withDocuments(replace, httpRoute("wiki", toWeb))), 409)
-	hasMistakes(t, refusal.Errors, "protection_removed: wiki.example.com / loses its allow list from Ingress/default/wiki")
+	r.post(changePath, withDocuments(replace, httpRoute("wiki", toWeb))).opens("wiki.example.com / loses its allow list from Ingress/default/wiki")
 
 	allow := policyOn("SecurityPolicy", "wiki", "HTTPRoute", "wiki",
 		`"authorization":{"defaultAction":"Deny","rules":[{"action":"Allow","principal":{"clientCIDRs":["10.0.0.0/8"]}}]}`)
@@ -95,8 +94,7 @@ func TestSiteChangesNameTheirRemovals(t *testing.T) {
 	r.delete(exposedPath).is(200)
 
 	r.send("PATCH", fleetPath+"/sites/*.example.com", `{"targets":["10.0.0.5:80"],"tls":{"mode":"none"},"allow":["10.0.0.0/8"]}`).is(200)
-	hasMistakes(t, decoded[wire.Problem](r.patchSite("?probe=refuse", plainSite), 409).Errors,
-		"protection_removed: app.example.com / loses its allow list")
+	r.patchSite("", plainSite).opens("app.example.com / loses its allow list")
 }
 
 func TestRemovedRuleWithTraffic(t *testing.T) {

@@ -47,7 +47,7 @@ const (
 	CodeResourceNotFound    Code = "resource_not_found"    // the resource does not exist in the fleet
 	CodeWouldEmpty          Code = "would_empty"           // the fleet would lose its last listener or cluster; force allows it
 	CodeWouldGrow           Code = "would_grow"            // the fleet's configuration would become much larger; force allows it
-	CodeWouldOpen           Code = "would_open"            // a site would lose access control that its entry does not name in without
+	CodeWouldOpen           Code = "would_open"            // a path would lose access control as a side effect; force allows it, unless an entry in a set of sites must name the loss
 	CodeWouldPrune          Code = "would_prune"           // a set of sites would prune all sites, or both add and prune some
 	CodeOutsideOnly         Code = "outside_only"          // a set of sites reaches beyond its key "only"
 	CodeWouldShrink         Code = "would_shrink"          // the fleet would lose most of its listeners, clusters or routes; force allows it

@@ -45,6 +45,8 @@ func TestPoliciesDoNotOverrideOptionsSilently(t *testing.T) {
 	x.applyStrictly(policy, "BackendTrafficPolicy", upgrades).exits(cli.ExitFailed).complains("rateLimit", "bodyLimit")
 	apply("BackendTrafficPolicy", upgrades)
 	shows("[basic_auth] [ann]")
+	x.writesNothing(fmt.Sprintf(policy, "SecurityPolicy", cors), "apply --fleet edge").exits(cli.ExitFailed).
+		complains("would_open", "mergeType", "--force")
 	apply("SecurityPolicy", route)
 	shows("[] []")
 }

@@ -123,6 +123,25 @@ func (m *Member) Hostnames() []string {
 	return append([]string{m.Host}, m.previous.Alias...)
 }
 
+// ListedHostnames returns the hostname and the aliases that the member's entry serves.
+func (m *Member) ListedHostnames() []string {
+	if m.Entry == nil || m.Entry.Delete {
+		return nil
+	}
+	return append([]string{m.Host}, m.Entry.Alias...)
+}
+
+// NamesMove reports whether the entry of an existing site names another Gateway or port.
+func (m *Member) NamesMove() bool {
+	if m.previous == nil || m.Patch == nil {
+		return false
+	}
+	differs := func(listed, old uint16) bool { return listed != 0 && listed != old }
+	changesPort := differs(m.Entry.HTTPPort, m.previous.HTTPPort) || differs(m.Entry.HTTPSPort, m.previous.HTTPSPort)
+	changesGateway := m.Entry.Gateway != "" && m.Plan.before.listenerSet().gateway() != m.Plan.gateway
+	return changesPort || changesGateway
+}
+
 // NamedRemovals returns a patch that resets the fields which the member's entry names in without, or nil if
 // the entry deletes the site. Unlike an omitted key, these show that the user means to remove something.
 func (m *Member) NamedRemovals() *wire.SitePatch {

@@ -71,7 +71,7 @@ func (s *Service) rollbackFleet(c *rest.Call) (*rest.Response, error) {
 		}
 		command.Op = &fsmpb.Command_ChangeFleet{ChangeFleet: again}
 	}
-	a, err := s.change(c, pipeline.Submission{Command: command, Raw: raw, Kind: review.Rollback})
+	a, err := s.change(c, pipeline.Submission{Command: command, Raw: raw, Kind: review.Rollback, Restores: to.To})
 	if err != nil {
 		return nil, err
 	}
@@ -81,11 +81,12 @@ func (s *Service) rollbackFleet(c *rest.Call) (*rest.Response, error) {
 	return a, nil
 }
 
-// checkUndo refuses an urgent undo of the site check's own revert. Nothing checks a rollback, so the
-// site would stay down. An older "ecpctl rollout undo" sends this request, because it takes the revert
-// for an ordinary change. Any other rollback to the same revision is an explicit statement.
+// checkUndo refuses an urgent undo of the site check's own revert. That check ignores rollbacks, so
+// the site would stay down. An undo has the strategy "now" and expects a revision. Force does not help,
+// because an older "ecpctl rollout undo" always sends it. Any other rollback to the same revision is an
+// explicit statement.
 func checkUndo(st *fsm.State, to *fsmpb.RollbackFleet) error {
-	isUndo := to.GetForce() && to.GetStrategy().GetPreset() == "now"
+	isUndo := to.ExpectRevision != nil && to.GetStrategy().GetPreset() == "now"
 	if !isUndo {
 		return nil
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/probe/preflight"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
+	"github.com/org/envoy-control-plane/internal/revision/impact"
 )
 
 // This file describes a request in the terms of package review.
@@ -57,7 +58,7 @@ func (in *Submission) intentOf(c *rest.Call) (review.Intent, error) {
 
 // scope returns what the current attempt touches.
 func (p *pipeline) scope() review.Scope {
-	scope := review.Scope{Tenant: p.c.Param("tenant"), Fleet: p.c.Param("fleet"), Bundled: p.Bundled}
+	scope := review.Scope{Tenant: p.c.Param("tenant"), Fleet: p.c.Param("fleet"), Bundled: p.Bundled, Restores: p.Restores}
 	scope.RejectedServices = p.rejectedServices
 	for _, part := range PartsOf(p.complete) {
 		if put := part.GetPutEndpoints(); put != nil {
@@ -76,6 +77,7 @@ func (p *pipeline) scope() review.Scope {
 		scope.Placeholders = ch.Placeholders
 		scope.WritesTLS = slices.ContainsFunc(ch.Command.GetUpsert(), isListenerWithSecrets)
 		scope.SendsProviders = len(ch.Request.OIDCProviders) > 0
+		scope.WritesRules = writesRules(ch.Command)
 		if p.Kind == review.Edit { // the caller of a revert has never seen its change set
 			scope.Named = ch.namedRemovals()
 		}
@@ -94,6 +96,12 @@ func PartsOf(command *fsmpb.Command) []*fsmpb.Command {
 func isListenerWithSecrets(res *fsmpb.Resource) bool {
 	return res.GetTypeUrl() == fsm.TypeListener &&
 		slices.ContainsFunc(res.GetReferences(), func(r *fsmpb.Reference) bool { return r.GetKind() == fsmpb.Reference_SECRET })
+}
+
+func writesRules(change *fsmpb.ChangeFleet) bool {
+	upserts := slices.ContainsFunc(change.GetUpsert(), func(res *fsmpb.Resource) bool { return impact.MayProtect(res.GetTypeUrl()) })
+	deletes := slices.ContainsFunc(change.GetDelete(), func(k *fsmpb.ResourceKey) bool { return impact.MayProtect(k.GetTypeUrl()) })
+	return upserts || deletes || change.GetMode() == fsmpb.ChangeFleet_REPLACE
 }
 
 func (ch *ChangeRequest) namedRemovals() review.Named {

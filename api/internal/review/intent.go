@@ -18,7 +18,7 @@ const (
 	Deletion
 	// Revert undoes one revision, and keeps the later ones.
 	Revert
-	// Rollback restores an earlier revision or version. It may be urgent, so no check precedes it.
+	// Rollback restores an earlier revision or version. It may be urgent, so no probe precedes it.
 	Rollback
 )
 
@@ -31,7 +31,7 @@ type Intent struct {
 	// is not probed.
 	Force, Urgent bool
 	DryRun        bool
-	// Quick marks a dry run that only validates a write, and so compares no rules.
+	// Quick marks a dry run that only validates a write, and so lists no changed rules.
 	Quick bool
 	// KnownFindings means that the caller sent [wire.HeaderFindings], and AllFindings [wire.HeaderReview].
 	KnownFindings, AllFindings bool
@@ -58,7 +58,12 @@ type Scope struct {
 	WritesTLS bool
 	// SendsProviders means that the write has the endpoints of OIDC providers.
 	SendsProviders bool
-	Named          Named
+	// WritesRules means that a change set may add, change or remove listeners, routes or filters.
+	WritesRules bool
+	// Restores is the revision that the caller has chosen for a fleet's rollback. It is 0 for any other
+	// write, including an abort.
+	Restores uint64
+	Named    Named
 }
 
 // Change is one attempt at a write.

@@ -18,6 +18,9 @@ type Named struct {
 	// Sites is nil unless the request is a set of sites. For each hostname that may change, it has the
 	// removals that the request names, or nil if it deletes the site.
 	Sites map[string]*wire.SitePatch
+	// Moved has the hostnames whose entries in such a set name another Gateway or port. That is how
+	// an entry confirms that it leaves access control behind.
+	Moved []string
 	// Written and Deleted are the IDs of the request's documents.
 	Written, Deleted []string
 	// Listed has the IDs of the SecurityPolicies of a set's sites, including the unchanged ones.
@@ -61,10 +64,27 @@ func (n Named) isDeletion(host string) bool {
 	return n.OnlyDeletes
 }
 
+// mayDelete reports whether a request asks for it if a hostname is no longer served.
+func (n Named) mayDelete(host string) bool {
+	if p := n.patchFor(host); p != nil {
+		return slices.Contains(p.Reset, "alias") || slices.Contains(p.Alias, site.RemoveItem+host)
+	}
+	return n.isDeletion(host)
+}
+
+// removesPath reports whether a request for sites removes the rule of a loss by name.
+func (n Named) removesPath(loss impact.Loss) bool {
+	p := n.patchFor(loss.Site)
+	if p == nil || loss.Rule == loss.NewRule {
+		return false
+	}
+	return slices.Contains(p.Reset, "path") || slices.Contains(p.Path, site.RemoveItem+loss.Rule)
+}
+
 // includes reports whether a request explicitly asks for a loss.
 func (n Named) includes(loss impact.Loss) bool {
 	if p := n.patchFor(loss.Site); p != nil {
-		return namedByPatch(p)&loss.Kind != 0
+		return namedByPatch(p, loss.NewRule)&loss.Kind != 0
 	}
 	deleted := n.Deleted
 	if loss.Policy != "" {
@@ -78,7 +98,8 @@ func (n Named) includes(loss impact.Loss) bool {
 	return slices.ContainsFunc(deleted, func(id string) bool { return kindOf(id) == kind })
 }
 
-func namedByPatch(patch *wire.SitePatch) (kinds impact.ProtectionKind) {
+// namedByPatch returns the protections that a patch explicitly removes from a rule.
+func namedByPatch(patch *wire.SitePatch, rule string) (kinds impact.ProtectionKind) {
 	for _, field := range patch.Reset {
 		if named := protectionFields[field]; named != 0 {
 			kinds |= named | impact.Block // the option may be invalid, and fail closed
@@ -87,7 +108,8 @@ func namedByPatch(patch *wire.SitePatch) (kinds impact.ProtectionKind) {
 	if site.AllowsEveryAccount(patch.OIDCAllow) {
 		kinds |= impact.TokenRules | impact.Block
 	}
-	if len(patch.Public) > 0 {
+	covers := func(item string) bool { return strings.HasPrefix(rule, strings.TrimPrefix(item, site.AddItem)) }
+	if slices.ContainsFunc(patch.Public, covers) {
 		kinds |= anyLogin
 	}
 	return kinds

@@ -26,6 +26,8 @@ type check struct {
 	policy func(*Review) action
 	// refusal returns the error for the findings of an enforced check, or nil to leave that to [Review.Decide].
 	refusal func(*Review, []wire.FieldError) error
+	// applies, unless it is nil, spares a write the simulation for an enforced check that can find nothing.
+	applies func(*Review) bool
 	// everyAttempt repeats an enforced check if the write is translated again.
 	everyAttempt bool
 }
@@ -35,6 +37,11 @@ var checks = [...]check{
 	{find: (*Review).lostCertificates, policy: unlessForced, refusal: refuseImmediately, everyAttempt: true},
 	{find: (*Review).unusableLiveData, policy: unlessForcedOrRestored, refusal: refuseImmediately, everyAttempt: true},
 	{find: (*Review).providersMovedForOthers, policy: ifProvidersAreSent, refusal: refuseImmediately, everyAttempt: true},
+	{
+		find: (*Review).openings, policy: unlessDeliberate, refusal: refuseOpenings,
+		applies: (*Review).hasAccessControl, everyAttempt: true,
+	},
+	{find: (*Review).uncheckedOpenings, policy: onRequest},
 	{find: (*Review).removals, policy: unlessNamed, refusal: refuseAfterProbes},
 	{find: (*Review).planProbes, policy: byProbeMode},
 	{find: (*Review).revertedBefore, policy: afterRevert},
@@ -97,6 +104,16 @@ func unlessForcedOrRestored(r *Review) action {
 // ifProvidersAreSent spares reverts and rollbacks, which restore endpoints that the fleet has had.
 func ifProvidersAreSent(r *Review) action {
 	if r.intent.Kind == Edit && r.change.SendsProviders && !r.intent.Force {
+		return enforce
+	}
+	return skip
+}
+
+// unlessDeliberate leaves out the writes that name what they remove: a deletion, and a revert, which has a
+// stricter guard of its own. An abort must never fail. The Kubernetes controller forces its writes.
+func unlessDeliberate(r *Review) action {
+	editsRules := r.intent.Kind == Edit && r.change.WritesRules
+	if !r.intent.Force && (editsRules || r.change.Restores > 0) {
 		return enforce
 	}
 	return skip

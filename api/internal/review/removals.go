@@ -50,6 +50,14 @@ func (r *Review) compare(ctx context.Context) (*comparison, error) {
 	return c, nil
 }
 
+// mayRemove is [impact.MayRemove], once for all checks.
+func (r *Review) mayRemove() bool {
+	if r.removes == nil {
+		r.removes = new(impact.MayRemove(r.from, r.to))
+	}
+	return *r.removes
+}
+
 // awaitTurn makes a dry run's comparison a large read, which keeps no write waiting. Even small revisions
 // can be expensive to compare.
 func (r *Review) awaitTurn() error {
@@ -75,7 +83,7 @@ func (r *Review) Impact(ctx context.Context) (diff impact.Diff, routes traffic.R
 // removals finds the protections, and the rules with steady traffic, that a write removes without naming them.
 func (r *Review) removals(ctx context.Context) ([]wire.FieldError, error) {
 	// A dry run needs the comparison anyway.
-	if r.from == r.to || !r.intent.DryRun && !impact.MayRemove(r.from, r.to) {
+	if r.from == r.to || !r.intent.DryRun && !r.mayRemove() {
 		return nil, nil
 	}
 	c, err := r.compare(ctx)

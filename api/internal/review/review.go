@@ -74,6 +74,10 @@ type attempt struct {
 	after    *fsm.State
 	from, to *fsm.Revision
 	compared *comparison
+	// removes is the result of [Review.mayRemove], or nil.
+	removes *bool
+	// uncompared says why [Review.openings] may have missed something, or is "".
+	uncompared string
 }
 
 // New returns the review of a write.
@@ -98,7 +102,8 @@ func (r *Review) Enforce(ctx context.Context, change Change) error {
 	for i, c := range checks {
 		_, hasRun := r.found[i]
 		isDue := (!hasRun || c.everyAttempt) && c.policy(r) == enforce
-		if !isDue || !r.simulate() {
+		applies := isDue && (c.applies == nil || c.applies(r))
+		if !applies || !r.simulate() {
 			continue
 		}
 		found, err := c.find(r, ctx)

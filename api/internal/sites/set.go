@@ -235,13 +235,21 @@ func (x *siteSet) prepare(st *fsm.State) error {
 	}
 	x.plan, x.planned = plan, rev
 	ch := x.bundle.Change
-	ch.Named.Sites = map[string]*wire.SitePatch{}
+	ch.Named = review.Named{Sites: map[string]*wire.SitePatch{}}
 	for _, m := range plan.Members {
 		if x.changes[m.Host] == nil {
 			x.changes[m.Host] = &siteChange{Change: m.Change, siteWrite: x.siteWrite}
 		}
 		x.changes[m.Host].plan, x.changes[m.Host].planned = m.Plan, rev
 		for _, host := range m.Hostnames() {
+			ch.Named.Sites[host] = m.NamedRemovals()
+		}
+		if m.NamesMove() {
+			ch.Named.Moved = append(ch.Named.Moved, m.Hostnames()...)
+		}
+	}
+	for _, m := range plan.Members { // a new hostname may take requests from a protected wildcard
+		for _, host := range m.ListedHostnames() {
 			ch.Named.Sites[host] = m.NamedRemovals()
 		}
 	}

@@ -30,6 +30,8 @@ type Loss struct {
 	Kind                ProtectionKind
 	// Policy is the ID of the document that gave the protection, or "" if that is unknown.
 	Policy string
+	// NewPolicy is the ID of the SecurityPolicy that applies to the requests now, or "".
+	NewPolicy string
 	// Phrase describes the loss, as in "shop.example.com /admin loses its allow list".
 	Phrase string
 }
@@ -62,8 +64,11 @@ func CompareWithLosses(before, after *fsm.Revision) (Diff, Losses) {
 	return diff, c.losses()
 }
 
-func mayChangeProtection(change *fsmpb.Change) bool {
-	switch change.GetTypeUrl() {
+func mayChangeProtection(change *fsmpb.Change) bool { return MayProtect(change.GetTypeUrl()) }
+
+// MayProtect reports whether resources of a type can decide which protections a request has to pass.
+func MayProtect(typeURL string) bool {
+	switch typeURL {
 	case fsm.TypeListener, fsm.TypeScopedRoute, fsm.TypeRoute, fsm.TypeVirtualHost, fsm.TypeExtension:
 		return true
 	}
@@ -207,7 +212,7 @@ func (f *lossFinder) compareHosts(site string, old, now *host) {
 	}
 	f.followRequests(from, f.now.guardedRoutes(now, newChain), func(a, b *guardedRoute) {
 		if b.serves {
-			f.addLosses(Loss{Site: site, Rule: a.rule, NewRule: b.rule}, a.protections, b.protections)
+			f.addLosses(Loss{Site: site, Rule: a.rule, NewRule: b.rule, NewPolicy: b.securityPolicy}, a.protections, b.protections)
 		}
 	})
 }

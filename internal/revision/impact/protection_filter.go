@@ -68,6 +68,8 @@ type guardedRoute struct {
 
 	rule  string
 	match *routev3.RouteMatch
+	// securityPolicy is the ID of the route's most specific SecurityPolicy, or "".
+	securityPolicy string
 	// conditions is what the route requires of a request, apart from its path.
 	conditions []condition
 	// serves means that a request can get content.
@@ -278,6 +280,12 @@ func (p *protectionIndex) effectOnRoute(f guardFilter, levels ...map[string]*any
 // addPolicies adds the protections of a generated route's policies.
 func (p *protectionIndex) addPolicies(r *guardedRoute, route revision.Route) {
 	described := generated.PoliciesOf(route.GetMetadata())
+	for _, id := range described.Policies {
+		if strings.HasPrefix(id, policyapi.KindSecurityPolicy+"/") {
+			r.securityPolicy = id
+			break
+		}
+	}
 	for name, feature := range described.Features {
 		r.add(featureKinds[name], feature.Policy)
 	}

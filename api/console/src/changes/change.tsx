@@ -16,7 +16,18 @@ import type { Changed, FieldError, Resource } from "../wire";
 import { toYAML } from "../components/yaml";
 
 /** Refusals that somebody who knows better may pass. */
-export const passable = ["would_empty", "would_grow", "would_shrink", "in_use", "rejected_before", "unusable_certificate", "provider_moved"];
+export const passable = [
+  "in_use",
+  "provider_moved",
+  "rejected_before",
+  "unusable_certificate",
+  "unusable_endpoints",
+  "unusable_secret",
+  "would_empty",
+  "would_grow",
+  "would_open",
+  "would_shrink",
+];
 
 /** Text that has not been applied, by fleet and purpose. */
 const drafts = new Map<string, string>();

@@ -1,9 +1,10 @@
 // Shows what an approval, a promotion, an abort or an undo would do, and does it only for the rollout that was shown.
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { get, query, send } from "../client/api";
+import { get, Problem, query, send } from "../client/api";
 import { Draining } from "../components/diff";
 import { showFindings } from "../components/findings";
+import { passable } from "./change";
 import { type Origins, revisionOrigins } from "./origins";
 import { comparisonUrl, readComparison } from "./reads";
 import { ChangeSummary } from "./summary";
@@ -48,12 +49,12 @@ async function control(base: string, action: Action, shown: Rollout) {
   return send<Changed>("POST", query(base + "/rollout/promote", { expect_revision: shown.to, expect_step: shown.step }), { full: action === "promote all" });
 }
 
-function undo(base: string, r: Rollout, dry_run = false) {
-  return send<Changed>("POST", query(base + "/rollback", { force: true, dry_run, content: dry_run }),
+function undo(base: string, r: Rollout, force: boolean, dry_run = false) {
+  return send<Changed>("POST", query(base + "/rollback", { force, dry_run, content: dry_run }),
     { to: r.site_check?.last_good ?? r.from, expect_revision: r.to, strategy: "now", message: `undo revision ${r.to}` });
 }
 
-async function previewUndo(base: string, r: Rollout): Promise<Changed> {
+async function previewUndo(base: string, r: Rollout, force: boolean): Promise<Changed> {
   const now = await get<{ rollback_of?: number; by: string }>(`${base}/revisions/${r.to}`);
   const { items } = await get<RolloutList>(base + "/rollouts");
   const reverted = items.find((old) => old.reverted_by === r.to);
@@ -63,7 +64,7 @@ async function previewUndo(base: string, r: Rollout): Promise<Changed> {
   if (now.rollback_of && !retried) { // the revision before is what was taken back
     throw new Error(`There is nothing to undo: ${now.by} has already rolled the fleet back to revision ${now.rollback_of}. To roll back to another revision, use the History tab.`);
   }
-  return undo(base, r, true);
+  return undo(base, r, force, true);
 }
 
 /** A dialog about the rollout as it was when the dialog opened. now is its latest state. */
@@ -71,11 +72,12 @@ export function Confirmation({ base, action, now, close, done }: {
   base: string; action: Action; now: Rollout; close: () => void; done: () => void;
 }) {
   const [shown] = useState(now);
+  const [force, setForce] = useState(false);
   const [sending, setSending] = useState(false); // the action itself moves the rollout
   const why = sending ? "" : outdated(action, shown, now);
   const work = async () => {
     setSending(true);
-    try { showFindings(await (action === "undo" ? undo(base, shown) : control(base, action, shown))); } finally { setSending(false); }
+    try { showFindings(await (action === "undo" ? undo(base, shown, force) : control(base, action, shown))); } finally { setSending(false); }
     done();
   };
   const [title, text] = {
@@ -89,7 +91,8 @@ export function Confirmation({ base, action, now, close, done }: {
     <Panel title={title} dismiss="Cancel" close={close}>
       <Trouble error={why && `${why} This preview is out of date: cancel, and review the rollout again.`} />
       {action === "abort" || action === "undo"
-        ? <Rollback base={base} action={action} r={shown} reached={why || now.spread ? undefined : stepOf(now).proxies} confirm={confirm} />
+        ? <Rollback base={base} action={action} r={shown} reached={why || now.spread ? undefined : stepOf(now).proxies}
+          force={force} setForce={setForce} confirm={confirm} />
         : <Promotion base={base} r={shown} full={action === "promote all"} confirm={confirm} />}
     </Panel>
   );
@@ -98,15 +101,22 @@ export function Confirmation({ base, action, now, close, done }: {
 /** Renders the button that performs an action. ready means that its effect is on the page. */
 type Confirm = (ready: boolean) => ComponentChildren;
 
-function Rollback({ base, action, r, reached, confirm }: { base: string; action: Action; r: Rollout; reached?: number; confirm: Confirm }) {
+function Rollback({ base, action, r, reached, force, setForce, confirm }: {
+  base: string; action: Action; r: Rollout; reached?: number; force: boolean; setForce: (force: boolean) => void; confirm: Confirm;
+}) {
   const [{ effect, origins, error }, setPreview] = useState<{ effect?: Changed; origins?: Origins; error?: unknown }>({});
   const restoredBy = (effect: Changed) => effect.restored ?? r.site_check?.last_good ?? r.from;
   useEffect(() => {
-    const preview = action === "undo" ? previewUndo(base, r) : send<Changed>("POST", base + "/rollout/abort?dry_run=true&content=true");
+    let current = true;
+    setPreview({});
+    const preview = action === "undo" ? previewUndo(base, r, force) : send<Changed>("POST", base + "/rollout/abort?dry_run=true&content=true");
     preview
-      .then(async (effect) => setPreview({ effect, origins: await revisionOrigins(base, restoredBy(effect) + 1, r.to) }))
-      .catch((error) => setPreview({ error }));
-  }, []);
+      .then(async (effect) => ({ effect, origins: await revisionOrigins(base, restoredBy(effect) + 1, r.to) }))
+      .catch((error: unknown) => ({ error }))
+      .then((result) => { if (current) setPreview(result); });
+    return () => { current = false; };
+  }, [force]);
+  const canForce = force || error instanceof Problem && passable.includes(error.code);
   const lead = effect && (
     <>
       <p>This restores <b>revision {restoredBy(effect)}</b> and reverts <b>{revisions(restoredBy(effect) + 1, r.to)}</b>. Endpoints and secrets are not rolled back.</p>
@@ -119,7 +129,13 @@ function Rollback({ base, action, r, reached, confirm }: { base: string; action:
       ) : <p>The Envoy resources stay the same.</p>}
     </>
   );
-  return <><Trouble error={error} /><ChangeSummary lead={lead} origins={origins} preview={effect} decision={confirm(!!effect)} /></>;
+  return (
+    <>
+      <Trouble error={error} />
+      {canForce && <label><input type="checkbox" checked={force} onChange={() => setForce(!force)} /> Force this change</label>}
+      <ChangeSummary lead={lead} origins={origins} preview={effect} decision={confirm(!!effect)} />
+    </>
+  );
 }
 
 function Promotion({ base, r, full = false, confirm }: { base: string; r: Rollout; full?: boolean; confirm: Confirm }) {

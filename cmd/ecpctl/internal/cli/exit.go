@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -178,6 +179,9 @@ func HintFor(err error) string {
 	if e, ok := errors.AsType[hintedError](err); ok {
 		return e.hint
 	}
+	if OpensSite(err) {
+		return "If this is intended, run the command again with --force."
+	}
 	switch client.CodeOf(err) {
 	case wire.CodeUnauthenticated:
 		return `Sign in with "ecpctl login", or provide a token with --token or ECP_TOKEN. For an admin token, run "sudo envoy-control-plane init" on a node that was set up with init or join; ` +
@@ -215,6 +219,14 @@ func HintFor(err error) string {
 	default:
 		return ""
 	}
+}
+
+// OpensSite reports whether a write was refused because it opens a site, and force would allow it. The
+// guards of a site file have the same code, but point to the entry that must name the loss.
+func OpensSite(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	isLocated := func(item wire.FieldError) bool { return item.Path != "" }
+	return ok && e.Code == wire.CodeWouldOpen && !slices.ContainsFunc(e.Errors, isLocated)
 }
 
 // IsUnreachable reports whether an error means that no node has responded.

@@ -16,14 +16,15 @@ import (
 )
 
 func rolloutUndo(env *cli.Env) *cobra.Command {
-	f := &change.Flags{Strategy: "now", Force: true}
+	f := &change.Flags{Strategy: "now"}
 	cmd := &cobra.Command{
 		Use:   "undo [--fleet FLEET]",
 		Short: "Roll back all proxies to the previous stable revision immediately",
 		Long: `Create a revision with the contents of the previous stable revision, and send it to all proxies at
 once. Use this when a change causes problems that the rollout checks missed, even hours later. The
 command lists the revisions that it reverts. It never undoes a rollback, so running it twice does
-not bring the bad change back.
+not bring the bad change back. It needs --force to undo several revisions if a site would lose a
+login, an address list or a client certificate check.
 
 Endpoints and secrets are not part of a revision and are not rolled back. The command lists those
 that were applied with the reverted revisions and are still live, with the commands that revert them.`,
@@ -34,6 +35,7 @@ that were applied with the reverted revisions and are still live, with the comma
 	flags := cmd.Flags()
 	cli.AddFleetFlag(cmd, &f.Fleet, "fleet to roll back"+cli.OnlyFleetDefault)
 	flags.BoolVar(&f.DryRun, "dry-run", false, "show the diff without changing anything")
+	flags.BoolVar(&f.Force, "force", false, "roll back even if that opens a site, or leaves the fleet without listeners or clusters")
 	flags.StringVarP(&f.Message, "message", "m", "", "reason for the rollback, recorded in the history")
 	flags.Uint64Var(&f.RollbackTo, "to", 0, "`REVISION` to restore (default: the previous stable one)")
 	change.AddWaitFlag(cmd, &f.Wait)

@@ -100,7 +100,7 @@ func (r *setRun) send(ctx context.Context, set wire.SiteSet, o client.ChangeOpti
 func (r *setRun) preview(ctx context.Context) error {
 	options := client.ChangeOptions{DryRun: true, Content: !r.WantsTable()}
 	tried, err := r.send(ctx, r.file.Set, options)
-	if refusal := err; r.f.diff && !r.f.Force && isSafetyCheck(refusal) {
+	if refusal := err; r.f.diff && !r.f.Force && (isSafetyCheck(refusal) || cli.OpensSite(refusal)) {
 		// Like "ecpctl diff", this shows the difference although applying it needs --force.
 		options.Force = true
 		if tried, err = r.send(ctx, r.file.Set, options); err == nil {
@@ -259,7 +259,7 @@ func isForceable(err error) bool {
 		wire.CodeSiteEdited, wire.CodeHostInUse, wire.CodeInUse, wire.CodeSecretTaken,
 		wire.CodeUnusableCertificate, wire.CodeUnusableSecret,
 	}
-	return isSafetyCheck(err) || slices.Contains(others, client.CodeOf(err))
+	return isSafetyCheck(err) || cli.OpensSite(err) || slices.Contains(others, client.CodeOf(err))
 }
 
 // onlyHint precedes every recommendation of --force, which also lets --prune delete most of a fleet.
