@@ -75,7 +75,7 @@ func (s *Server) newSubjects() *subjects {
 	})
 	x.secrets = secrets.New(node, secrets.Deps{Pipeline: x.pipeline, Resources: deps.Resources, Sealer: deps.Secrets})
 	x.certificates = certificates.New(node, certificates.Deps{
-		Secrets: x.secrets, Agents: x.agents, Sealer: deps.Secrets, Directories: deps.Directories,
+		Pipeline: x.pipeline, Secrets: x.secrets, Agents: x.agents, Sealer: deps.Secrets, Directories: deps.Directories,
 		RegisterAccount: deps.RegisterAccount, CloseAccount: deps.CloseAccount,
 	})
 	x.endpoints = endpoints.New(node, endpoints.Deps{

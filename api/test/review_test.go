@@ -222,12 +222,13 @@ func harms(t *testing.T) []harm {
 			{"rollbackFleet", "", `{"to":1}`, reportedOnRequest},
 			{"abortRollout", "", "", reportedOnRequest},
 		}},
-		{"paused canary", wire.CodePauseEnded, func(r *rig) {
+		{"paused canary", wire.CodeRolloutUnfinished, func(r *rig) {
+			connect(r.t, r.ledger, "default", "edge", "edge-2", "10.9.0.2:50000", 2)
 			addSite(r)
 			r.post(fleetPath+"/rollout/pause", "", withReview...).findsNothing()
 		}, []harmfulWrite{
-			{"patchSite", "", `{"compress":true}`, reportedOnRequest},
-			{"deleteSite", "", "", reportedOnRequest},
+			{"patchSite", force, `{"compress":true}`, alwaysRefused},
+			{"deleteSite", "", "", alwaysRefused},
 		}},
 		{"empty step", wire.CodeStepSkipped, func(r *rig) {
 			addSite(r)

@@ -61,6 +61,7 @@ const (
 	CodeUnusableSecret      Code = "unusable_secret"       // a secret is not of the kind that its users need, or lacks a key that they read; force allows it
 	CodeUnusableEndpoints   Code = "unusable_endpoints"    // Envoy would reject the endpoints; force allows it
 	CodeRejectedBefore      Code = "rejected_before"       // the same change was already rejected by a proxy, or took proxies down; use force or retry the rollout
+	CodeRolloutUnfinished   Code = "rollout_unfinished"    // the change would take an earlier one past its pause, approval or bake time; finish or undo that one first, because force does not help
 	CodeInUse               Code = "in_use"                // a currently served revision or a source needs the endpoints or secret (force deletes them anyway), or a certificate needs the issuer
 	CodeNoRollout           Code = "no_rollout"            // there is no rollout to act on; a GET returns 404
 	CodeAddressConflict     Code = "address_conflict"      // two listeners have the same address
@@ -118,7 +119,7 @@ const (
 	CodeProviderMoved         Code = "provider_moved"         // an OIDC provider's endpoints move to another host; if that affects sites outside the request, it needs force
 	CodePreferenceIneffective Code = "preference_ineffective" // a preference for the nearest endpoints has no effect, or works badly
 	CodeChangeQueued          Code = "change_queued"          // a new revision waits until an overdue rollout has baked
-	CodePauseEnded            Code = "pause_ended"            // a new revision also rolls out the change of a paused rollout
+	CodePauseEnded            Code = "pause_ended"            // no longer sent; see rollout_unfinished
 	CodeStepSkipped           Code = "step_skipped"           // the rollout skips a step, because its selector matches no available proxy
 	CodeProxiesUnrecorded     Code = "proxies_unrecorded"     // the rollout cannot protect proxies beyond the quota for their records
 	CodeOldTranslation        Code = "old_translation"        // a rollback restores resources that another version has generated
@@ -179,7 +180,7 @@ func (c Code) Status() int {
 		CodeLastMachine, CodeAddressConflict, CodeHostnameTaken, CodeProxyConnected, CodeWouldLoseQuorum, CodeLevelUnsupported, CodeNotFinalized,
 		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,
 		CodeRegistrationFailed, CodeGeneratedResource, CodeEnrolmentDisabled, CodeLoginDisabled, CodeProfileRunning,
-		CodeMachinesNotReady, CodeUpgradeRunning, CodeNoUpgrade,
+		CodeMachinesNotReady, CodeUpgradeRunning, CodeNoUpgrade, CodeRolloutUnfinished,
 		CodeSiteEdited, CodeHostInUse, CodeWouldOpen, CodeWouldPrune, CodeOutsideOnly, CodeProviderMoved:
 		return http.StatusConflict
 	case CodeWrongNode:

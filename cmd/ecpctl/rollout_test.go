@@ -198,8 +198,12 @@ func TestPauseBesideAnotherJob(t *testing.T) {
 
 	p.run("", "rollout resume --fleet edge").exits(cli.ExitDone)
 	p.run("", "rollout pause --fleet edge").exits(cli.ExitDone)
-	p.run(clusterNamed("b"), applyToEdge+"--strategy canary -o json").exits(cli.ExitDone).prints(`"overrode"`, `"pause"`)
-	p.run(clusterNamed("c"), applyToEdge+"--fail-on-notice").exits(cli.ExitDone).
+	p.run(clusterNamed("b"), applyToEdge+"--dry-run").exits(cli.ExitDone).complains("whose rollout is paused")
+	p.run(clusterNamed("b"), applyToEdge+"--force").exits(cli.ExitFailed).complains("revision 2 by", "ecpctl rollout resume --fleet edge")
+	p.run("", "rollout resume --fleet edge").exits(cli.ExitDone)
+	p.run(clusterNamed("b"), applyToEdge+"--strategy canary").exits(cli.ExitDone)
+	p.run(clusterNamed("c"), applyToEdge).exits(cli.ExitFailed).complains("bake time", "--strategy now")
+	p.run(clusterNamed("c"), applyToEdge+"--strategy now --fail-on-notice").exits(cli.ExitDone).
 		complains("unfinished revision 4", "without the rest of its bake time")
 
 	p.run("", "rollout abort --fleet edge").exits(cli.ExitDone)

@@ -211,4 +211,5 @@ fi
 trap - EXIT # green may accept writes from here on, and a rollback would lose them
 run on_green cluster read-only off >&2
 note finished
+say "a restore pauses unfinished rollouts: resume those that 'ecpctl fleets' lists on green, or their fleets refuse changes"
 say "green now accepts writes. Blue stays read-only; stop it when you no longer need it"

@@ -288,7 +288,7 @@ func (s *Service) replaceIn(c *rest.Call, tenant, fleet, old, now string) error 
 		if change.Upsert == nil {
 			return nil
 		}
-		_, err := s.node.ProposeWithoutKey(c, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}})
+		err := s.deps.Pipeline.SubmitSideEffect(c, change)
 		if fsm.CodeOf(err) != fsm.CodeRevisionConflict {
 			return err
 		}

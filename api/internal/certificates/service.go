@@ -8,6 +8,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/org/envoy-control-plane/api/internal/agents"
+	"github.com/org/envoy-control-plane/api/internal/pipeline"
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/seal"
 	"github.com/org/envoy-control-plane/api/internal/secrets"
@@ -16,8 +17,9 @@ import (
 
 // Deps are the dependencies of a [Service].
 type Deps struct {
-	Secrets *secrets.Service
-	Agents  *agents.Service
+	Pipeline *pipeline.Service
+	Secrets  *secrets.Service
+	Agents   *agents.Service
 	// Sealer is nil without a secrets key.
 	Sealer seal.Sealer
 	// Directories are the URLs of the ACME directories that issuers may use.

@@ -2,7 +2,6 @@ package changes
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/org/envoy-control-plane/api/wire"
@@ -17,8 +16,7 @@ func addOverride(body *wire.Changed, override *fsmpb.Override, dryRun bool) {
 		return
 	}
 	body.Overrode = &wire.Override{Revision: override.GetRevision(), Safeguard: strings.ToLower(override.GetSafeguard().String())}
-	isSaid := slices.ContainsFunc(body.Notices, func(n wire.FieldError) bool { return n.Code == wire.CodePauseEnded })
-	if dryRun || isSaid && override.GetSafeguard() == fsmpb.Override_PAUSE {
+	if dryRun {
 		return
 	}
 	effect := "ends its pause"

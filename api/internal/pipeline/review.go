@@ -61,6 +61,11 @@ func (p *pipeline) scope() review.Scope {
 	scope := review.Scope{Tenant: p.c.Param("tenant"), Fleet: p.c.Param("fleet"), Bundled: p.Bundled, Restores: p.Restores}
 	scope.RejectedServices = p.rejectedServices
 	for _, part := range PartsOf(p.complete) {
+		if change, rollback := part.GetChangeFleet(), part.GetRollbackFleet(); change != nil || rollback != nil {
+			scope.Fleet = cmp.Or(change.GetFleet(), rollback.GetFleet())
+			scope.Revises = true
+			scope.Immediate = cmp.Or(change.GetStrategy(), rollback.GetStrategy()).GetPreset() == "now"
+		}
 		if put := part.GetPutEndpoints(); put != nil {
 			scope.Services = append(scope.Services, put.GetService())
 		}
@@ -72,7 +77,6 @@ func (p *pipeline) scope() review.Scope {
 		}
 	}
 	if ch := p.Change; ch != nil {
-		scope.Fleet = ch.Command.GetFleet()
 		scope.Awaited = ch.Request.With.Secrets
 		scope.Placeholders = ch.Placeholders
 		scope.WritesTLS = slices.ContainsFunc(ch.Command.GetUpsert(), isListenerWithSecrets)

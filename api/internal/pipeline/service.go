@@ -9,7 +9,7 @@
 //
 // A change to Gateway API documents is translated on the receiving node; see package translation.
 // Apply rejects the command if the fleet has changed in the meantime, and the node then translates it
-// again.
+// again. Likewise, the node repeats a review that has missed a pause or another safeguard of a rollout.
 package pipeline
 
 import (

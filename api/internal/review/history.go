@@ -1,7 +1,6 @@
 package review
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -61,53 +60,3 @@ func (r *Review) queued(context.Context) ([]wire.FieldError, error) {
 		"to start it immediately, run: ecpctl rollout resume --fleet %s --tenant %s", next.GetBehind(), fleet, tenant)
 	return []wire.FieldError{{Code: wire.CodeChangeQueued, Detail: detail}}, nil
 }
-
-// endedPause finds a revision whose rollout spreads the change of a paused one.
-func (r *Review) endedPause(context.Context) ([]wire.FieldError, error) {
-	if r.from == nil || r.from == r.to {
-		return nil, nil
-	}
-	tenant, fleet := r.change.Tenant, r.change.Fleet
-	paused, _ := r.change.Before.Rollout(tenant, fleet, r.from.Info.GetRevision())
-	next, _ := r.after.Rollout(tenant, fleet, r.to.Info.GetRevision())
-	if !isPaused(paused) || isPaused(next) || !r.keepsChangeOf(paused) {
-		return nil, nil
-	}
-	detail := fmt.Sprintf("the rollout of revision %d was paused; this change includes that revision, ends the pause "+
-		"and spreads it to all proxies; to remove it, run: ecpctl revert %[1]d --fleet %s --tenant %s",
-		r.originOf(paused), fleet, tenant)
-	return []wire.FieldError{{Code: wire.CodePauseEnded, Detail: detail}}, nil
-}
-
-// isPaused reports whether a rollout, which may be nil, waits for a person before it reaches more proxies.
-// A failed one does not count: the next change is probably its fix, and has to pass the same gates.
-func isPaused(rollout *fsmpb.Rollout) bool {
-	return rolloutstate.AwaitsOperator(rollout) && rollout.GetCause() == fsmpb.Rollout_CAUSE_UNSPECIFIED
-}
-
-// keepsChangeOf reports whether the new revision still differs from the one that a rollout replaces, in
-// a resource that the rollout changes.
-func (r *Review) keepsChangeOf(rollout *fsmpb.Rollout) bool {
-	if r.intent.Kind == Rollback && r.to.Info.GetRollbackOf() <= rollout.GetFrom() {
-		return false
-	}
-	spread, _ := r.change.Before.Revision(r.change.Tenant, r.change.Fleet, rollout.GetFrom())
-	return slices.ContainsFunc(fsm.Diff(spread, r.from), func(c *fsmpb.Change) bool {
-		old, _ := spread.Resource(c.GetTypeUrl(), c.GetName())
-		now, _ := r.to.Resource(c.GetTypeUrl(), c.GetName())
-		return isServed(c) && !bytes.Equal(old.GetHash(), now.GetHash())
-	})
-}
-
-// originOf returns a rollout's latest revision that changes Envoy resources. Later ones inherit its pause.
-func (r *Review) originOf(rollout *fsmpb.Rollout) uint64 {
-	for n := rollout.GetTo(); n > rollout.GetFrom(); n-- {
-		rev, kept := r.change.Before.Revision(r.change.Tenant, r.change.Fleet, n)
-		if !kept || slices.ContainsFunc(rev.Info.GetChanged(), isServed) {
-			return n
-		}
-	}
-	return rollout.GetTo()
-}
-
-func isServed(c *fsmpb.Change) bool { return fsm.IsServed(c.GetTypeUrl()) }

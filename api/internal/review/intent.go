@@ -2,6 +2,7 @@ package review
 
 import (
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 // Kind is the purpose of a write.
@@ -27,8 +28,8 @@ type Intent struct {
 	Kind Kind
 	// Probe is a mode such as [wire.ProbeReport], or "".
 	Probe string
-	// Force overrides every refusal, and Urgent those that depend on the probe mode. An urgent write
-	// is not probed.
+	// Force overrides every refusal but rollout_unfinished, and Urgent those that depend on the probe mode.
+	// An urgent write is not probed.
 	Force, Urgent bool
 	DryRun        bool
 	// Quick marks a dry run that only validates a write, and so lists no changed rules.
@@ -44,6 +45,11 @@ type Scope struct {
 	Tenant string
 	// Fleet may get a new revision. It is "" if the write has only endpoints and secrets.
 	Fleet string
+	// Revises means that the write is a change set or a rollback, and not a command for a rollout.
+	// Immediate means that it asks for the strategy now.
+	Revises, Immediate bool
+	// Restores is the target of a rollback, or 0.
+	Restores uint64
 	// Services and Secrets are the written ones. Certificates are the secrets that contain one.
 	Services, Secrets, Certificates []string
 	// RejectedServices are the services for whose written endpoints [IsRejected] is true.
@@ -74,4 +80,6 @@ type Change struct {
 	// Simulate returns the state after the write, or nil if the write is rejected or repeated. It is called
 	// only if a check runs, so a write that asks for nothing costs nothing.
 	Simulate func() *fsm.State
+	// Override returns the safeguard that the simulated write ends, or nil.
+	Override func() *fsmpb.Override
 }

@@ -34,6 +34,7 @@ type check struct {
 
 // checks is in the order of a response's findings. Those of probes follow.
 var checks = [...]check{
+	{find: (*Review).overtakenRevisions, policy: whileUnfinished, refusal: refuseUnfinished, everyAttempt: true},
 	{find: (*Review).lostCertificates, policy: unlessForced, refusal: refuseImmediately, everyAttempt: true},
 	{find: (*Review).unusableLiveData, policy: unlessForcedOrRestored, refusal: refuseImmediately, everyAttempt: true},
 	{find: (*Review).providersMovedForOthers, policy: ifProvidersAreSent, refusal: refuseImmediately, everyAttempt: true},
@@ -47,7 +48,6 @@ var checks = [...]check{
 	{find: (*Review).revertedBefore, policy: afterRevert},
 	{find: (*Review).removedSites, policy: onRequest},
 	{find: (*Review).oldTranslation, policy: onRequest},
-	{find: (*Review).endedPause, policy: onRequest},
 	{find: (*Review).queued, policy: onRequest},
 	{find: (*Review).skippedSteps, policy: onRequest},
 	{find: (*Review).unrecordedProxies, policy: onRequest},

@@ -159,6 +159,9 @@ func TestDeployScriptOfRESTGuide(t *testing.T) {
 		f.ecpctl(0, "", "backup", backup)
 		restore := func() {
 			f.ecpctl(0, "", "restore", backup, "--yes")
+			if f.state("Paused") == nil { // the backup's newest revision was not stable yet
+				f.ecpctl(0, "", "rollout", "resume", "--fleet", "edge")
+			}
 			if reused := f.addCluster("successor", ""); reused != before+1 {
 				f.t.Fatalf("revision %d follows the restore of revision %d", reused, before)
 			}

@@ -150,6 +150,35 @@ func TestKeptPauseHoldsBesideAWriter(t *testing.T) {
 	f.awaitRoutes("paused", 3)
 }
 
+func TestPauseRefusesUnrelatedWrites(t *testing.T) {
+	t.Parallel()
+	f := startSharedFleet(t, 3, "")
+	f.setStrategy(`{"steps": [{"proxies": 1, "bake": "1h"}, {"percent": 100}], "timeout": "10m"}`)
+	paused := f.write("expose", sharedSite, "--header", "X-Test: paused")
+	canary := f.awaitRoutes("paused", 1)
+	f.setStrategy(longBake)
+	refused := func(flags ...string) {
+		t.Helper()
+		out := f.ecpctl(1, "", append([]string{"expose", sharedSite, "--fleet", "edge", "--force"}, flags...)...)
+		if !strings.Contains(out, fmt.Sprintf("revision %d by", paused)) || !strings.Contains(out, "rollout abort") {
+			t.Errorf("the refusal lacks the revision or a way out:\n%s", out)
+		}
+	}
+
+	refused("--compress")
+	f.run("rollout", "pause", "--fleet", "edge")
+	refused("--compress", "--strategy", "now")
+	f.run("rollout", "pause", "--keep", "--fleet", "edge")
+	refused("--allow", "127.0.0.0/8")
+	if holders := f.awaitRoutes("paused", 1); !slices.Equal(holders, canary) {
+		t.Errorf("the change has moved from %v to %v", canary, holders)
+	}
+
+	f.run("revert", fmt.Sprint(paused), "--fleet", "edge")
+	f.write("expose", sharedSite, "--allow", "127.0.0.0/8")
+	f.awaitRoutes("paused", 0)
+}
+
 // Together, the proxies restart as often as one does in a crash loop.
 func TestRollingRestartUndoesNothingBesideAWriter(t *testing.T) {
 	t.Parallel()

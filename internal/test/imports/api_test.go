@@ -23,7 +23,7 @@ var apiSubjects = []apiSubject{
 	{"changes", []string{"fleets", "endpoints", "certificates", "secrets", "pipeline"}},
 	{"fleets", []string{"pipeline", "proxies", "livetraffic"}},
 	{"endpoints", []string{"secrets", "pipeline", "livetraffic"}},
-	{"certificates", []string{"secrets", "agents"}},
+	{"certificates", []string{"secrets", "agents", "pipeline"}},
 	{"secrets", []string{"pipeline"}},
 	{"pipeline", []string{"livetraffic"}},
 	{"proxies", []string{"agents"}},
