@@ -48,8 +48,6 @@ type Scope struct {
 	// Revises means that the write is a change set or a rollback, and not a command for a rollout.
 	// Immediate means that it asks for the strategy now.
 	Revises, Immediate bool
-	// Restores is the target of a rollback, or 0.
-	Restores uint64
 	// Services and Secrets are the written ones. Certificates are the secrets that contain one.
 	Services, Secrets, Certificates []string
 	// RejectedServices are the services for whose written endpoints [IsRejected] is true.
