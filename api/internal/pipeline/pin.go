@@ -7,20 +7,6 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// attemptUntranslated attempts a write that needs no translation. Its result is that of takeTurn.
-func (p *pipeline) attemptUntranslated() (_ *fsmpb.Result, err error) {
-	for {
-		if p.before, err = p.stateToReview(); err != nil {
-			return nil, err
-		}
-		isPinned := p.pinRollback()
-		r, err := p.attempt()
-		if !isPinned || fsm.CodeOf(err) != fsm.CodeRevisionConflict {
-			return r, err
-		}
-	}
-}
-
 // pinRollback makes a rollback apply only to the revision that is reviewed, or it could remove a login
 // that another job adds in the meantime. It reports false if there is no need.
 func (p *pipeline) pinRollback() bool {
