@@ -3,8 +3,6 @@ package pipeline
 import (
 	"google.golang.org/protobuf/proto"
 
-	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 // pinRollback makes a rollback apply only to the revision that is reviewed, or it could remove a login
