@@ -192,6 +192,11 @@ func (t *transition) putCertificate(c *fsmpb.PutCertificate) (*fsmpb.Result, *Er
 	if err := t.writable(); err != nil {
 		return nil, err
 	}
+	if len(spec.GetFleets()) == 0 {
+		if err := t.checkSharing(c.Tenant, c.Name); err != nil {
+			return nil, err
+		}
+	}
 	row := &fsmpb.ManagedCertificate{
 		Tenant: c.Tenant, Name: c.Name, Index: t.index, At: t.stamp, By: t.by, Spec: spec, Progress: old.GetProgress(),
 	}

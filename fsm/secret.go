@@ -43,8 +43,8 @@ func (t *transition) putSecret(c *fsmpb.PutSecret) (*fsmpb.Result, *Error) {
 			return nil, err
 		}
 	}
-	if !exists && len(fleets) == 0 && c.Info.GetFor() == "" {
-		if err := t.checkNewSharedSecret(c.Tenant, c.Name); err != nil {
+	if len(fleets) == 0 && c.Info.GetFor() == "" {
+		if err := t.checkSharing(c.Tenant, c.Name); err != nil {
 			return nil, err
 		}
 	}

@@ -20,13 +20,10 @@ func (s *State) isShared(tenant, name string) bool {
 	return isManaged && len(c.GetSpec().GetFleets()) == 0
 }
 
-// checkOperatorSecrets rejects a revision with which a fleet's operator would obtain a shared secret.
+// checkOperatorSecrets rejects a revision with which a fleet's operator would obtain a shared secret. That
+// includes a rollback, because the secret may have been taken from the fleet on purpose.
 func (r *revisionBuilder) checkOperatorSecrets(next *Revision) *Error {
 	if !r.t.byFleetOperator {
-		return nil
-	}
-	// An undo only restores references, and so far all of them are from operators of the whole tenant.
-	if next.Info.Undo != nil && !r.fleet.OperatorNamedSecrets {
 		return nil
 	}
 	added := r.addedSecrets(next)
@@ -65,13 +62,16 @@ func (r *revisionBuilder) addedSecrets(next *Revision) (added []string) {
 	return slices.Compact(added)
 }
 
-// checkNewSharedSecret rejects a new shared secret if a fleet's operator may have referred to it in advance.
-func (t *transition) checkNewSharedSecret(tenant, name string) *Error {
+// checkSharing rejects a write after which a secret is shared, if a fleet's operator may have referred to it
+// while it was missing or restricted to other fleets.
+func (t *transition) checkSharing(tenant, name string) *Error {
 	if t.level < LevelSafeDefaults || t.isShared(tenant, name) {
 		return nil
 	}
+	old, exists := t.Secret(tenant, name)
 	for f := range t.Fleets(tenant, "") {
-		if f.OperatorNamedSecrets && t.secretsUsedBy(f)[name] {
+		hasSecret := exists && Serves(old, f.Name)
+		if f.OperatorNamedSecrets && !hasSecret && t.secretsUsedBy(f)[name] {
 			return Refusal(CodeInUse, "fleet %q already refers to a secret %q, so its own operator would obtain this one; "+
 				"nothing was written, even with force. List the fleets that may use the secret, with --fleets", f.Name, name)
 		}

@@ -60,24 +60,41 @@ func TestReferenceBeforeASharedSecret(t *testing.T) {
 	m.ok(secretFor("later", "production"))
 }
 
+func TestReferenceBeforeASecretBecomesShared(t *testing.T) {
+	t.Parallel()
+	m := newRolling(t, 1)
+	m.ok(putIssuer("default", "ca", "https://ca.example.com"))
+	m.ok(secretFor("restricted", "production"))
+	m.ok(secretFor("own", "edge"))
+	m.ok(byFleetOperator(naming("a", "restricted", "own", "unissued")))
+
+	m.refused(fsm.CodeInUse, secretFor("restricted"))
+	m.refused(fsm.CodeInUse, putCertificate("default", "restricted", "ca", "example.com"))
+	m.refused(fsm.CodeInUse, putCertificate("default", "unissued", "ca", "example.com"))
+	m.ok(putCertificate("default", "unrelated", "ca", "example.com"))
+	m.ok(secretFor("own")) // the fleet has it already
+	m.ok(secretFor("restricted", "edge", "production"))
+}
+
 func TestRollbackToAReference(t *testing.T) {
 	t.Parallel()
-	removeReference := func(m *rolling) {
-		m.ok(naming("a"))
-		m.finish()
-		m.bake()
-	}
 	m := newRolling(t, 1)
 	m.ok(secretFor("shared"))
 	m.ok(naming("a", "shared"))
-	removeReference(m)
+	m.finish()
+	m.bake()
+
+	// Until its removal is stable, the fleet still has the secret.
+	m.ok(naming("a"))
+	m.finish()
 	m.ok(byFleetOperator(rollBackTo(2)))
 
-	m = newRolling(t, 1)
-	m.ok(byFleetOperator(naming("a", "shared")))
-	removeReference(m)
-	m.ok(secretFor("shared"))
+	m.ok(naming("a"))
+	m.finish()
+	m.bake()
+	m.bake()
 	m.refused(fsm.CodeForbidden, byFleetOperator(rollBackTo(2)))
+	m.ok(rollBackTo(2))
 }
 
 func TestSharedSecretBelowItsLevel(t *testing.T) {
@@ -85,5 +102,6 @@ func TestSharedSecretBelowItsLevel(t *testing.T) {
 	m := rollingAt(t, fsm.LevelSafeDefaults-1, 1)
 	m.ok(secretFor("shared"))
 	m.ok(byFleetOperator(naming("a", "shared", "later")))
+	m.ok(secretFor("later", "production"))
 	m.ok(secretFor("later"))
 }
