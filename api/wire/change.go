@@ -42,11 +42,10 @@ type ChangeSet struct {
 	// PrunePolicies lets ModeReplace also remove documents of Envoy Gateway's kinds, such as
 	// SecurityPolicy, except those of a site. Nodes that do not support these kinds reject the field.
 	PrunePolicies bool `json:"prune_policies,omitempty"`
-	// PruneIngresses lets ModeReplace also remove Ingresses, which older clients leave out too.
+	// PruneIngresses lets ModeReplace also remove Ingresses, which a client may leave out too.
 	PruneIngresses bool `json:"prune_ingresses,omitempty"`
 	// KeepValid holds IDs of documents. Even with [SemanticsKubernetes], the change is refused if one
-	// of them is accepted now, and its new version is an invalid Gateway or has an invalid rule. Nodes
-	// that do not support feature level 15 reject the field.
+	// of them is accepted now, and its new version is an invalid Gateway or has an invalid rule.
 	KeepValid []string `json:"keep_valid,omitempty"`
 	// DeleteDocuments holds document IDs; see [DocumentID].
 	DeleteDocuments []string `json:"delete_documents,omitempty"`

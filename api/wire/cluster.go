@@ -79,7 +79,7 @@ type Node struct {
 	Zone           string `json:"zone,omitempty"`
 	APIAddress     string `json:"api_address,omitempty"`
 	XDSAddress     string `json:"xds_address,omitempty"`
-	// Region is also known while the node is down, from feature level 38.
+	// Region is also known while the node is down.
 	Region string `json:"region,omitempty"`
 	// PreferLeader is set if the node runs with --prefer-leader.
 	PreferLeader bool `json:"prefer_leader,omitempty"`
@@ -228,7 +228,7 @@ type PausedFleet struct {
 	Stable   uint64 `json:"stable"`
 	// Served is the last revision that all proxies had, if it has access rules that Stable lacks.
 	Served uint64 `json:"served,omitempty"`
-	// LosesAccessRules is set instead of Served if the cluster's feature level is too low to serve it.
+	// LosesAccessRules is set instead of Served only by an unfinalized cluster of the previous release.
 	LosesAccessRules bool `json:"loses_access_rules,omitempty"`
 }
 

@@ -91,7 +91,7 @@ type ExplainedBackend struct {
 	MoreEndpoints int      `json:"more_endpoints,omitempty"`
 	// Path is set if this backend receives a path other than [Explanation.Path].
 	Path string `json:"path,omitempty"`
-	// Traffic is the cluster's live traffic from all routes. It is nil in a response from an older node.
+	// Traffic is the cluster's live traffic from all routes.
 	Traffic *ClusterTraffic `json:"traffic,omitempty"`
 	// UnhealthyHosts come from the agents' last reports.
 	UnhealthyHosts []UnhealthyEndpoint `json:"unhealthy_hosts,omitempty"`

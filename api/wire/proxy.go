@@ -129,8 +129,7 @@ type Rejected struct {
 type FleetStatus struct {
 	Tenant string `json:"tenant"`
 	Fleet  string `json:"fleet"`
-	// Outcome says what has become of the revision's change. It is empty if the fleet has no revision, or
-	// the node is too old.
+	// Outcome says what has become of the revision's change. It is empty if the fleet has no revision.
 	Outcome string `json:"outcome,omitempty"`
 	// Undone is set if Outcome is OutcomeUndone.
 	Undone *Undone `json:"undone,omitempty"`

@@ -13,7 +13,7 @@ type SiteSet struct {
 	SiteChangeOptions
 	// Only limits the set to some hostnames, wildcards and :PORT names, so that several sets can share a
 	// fleet. *.x covers every name below x. Such a set cannot change the settings of an existing Gateway.
-	// Nil is no limit, and an empty list is an error. Older nodes refuse the field.
+	// Nil is no limit, and an empty list is an error.
 	Only []string `json:"only,omitzero"`
 	// Bind, AccessLog and TrustedProxies apply to the Gateways of the listed sites. Empty fields keep
 	// their values.

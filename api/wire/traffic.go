@@ -131,7 +131,7 @@ type TrafficSummaries struct {
 type TrafficTimeline struct {
 	// Intervals are sorted oldest first. There are none while no proxy sends metrics.
 	Intervals []TrafficInterval `json:"intervals"`
-	// Partial is set if a node is missing, is too old, or has dropped metrics because of a memory limit.
+	// Partial is set if a node is missing, or has dropped metrics because of a memory limit.
 	Partial bool          `json:"partial,omitempty"`
 	Missing []MissingNode `json:"missing,omitempty"`
 }

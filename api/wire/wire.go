@@ -21,14 +21,13 @@ const (
 	// HeaderRequestID is that of the request, or a new one.
 	HeaderRequestID = "X-Request-Id"
 	// HeaderFindings is "true" if the notices of a dry run may include findings ([FieldError.IsFinding]).
-	// Clients that cannot tell those from other notices would fail a pipeline because of them. It is
-	// a header, because older nodes reject unknown query parameters.
+	// Clients that cannot tell those from other notices would fail a pipeline because of them.
 	HeaderFindings = "Ecp-Findings"
 	// HeaderReview is "true" if a write or a dry run may return every finding, including those with codes
 	// that the client does not know. The client must recognize them by [FieldError.Finding].
 	HeaderReview = "Ecp-Review"
 	// HeaderOmitGenerated is "true" if a dry run that changes documents need not include the content of
-	// the resources that they generate. Older nodes ignore it, and include the content.
+	// the resources that they generate.
 	HeaderOmitGenerated = "Ecp-Omit-Generated"
 
 	// HeaderDigest (RFC 9530), HeaderCluster and HeaderTerm describe a backup, with

@@ -1232,11 +1232,10 @@ type NodeInfo struct {
 	IgnoredRecoveries []string `protobuf:"bytes,72,rep,name=ignored_recoveries,json=ignoredRecoveries,proto3" json:"ignored_recoveries,omitempty"`
 	// Absent if its cluster has no quorum, as far as it knows.
 	QuorumSpan *QuorumSpan `protobuf:"bytes,73,opt,name=quorum_span,json=quorumSpan,proto3" json:"quorum_span,omitempty"`
-	// Absent in older versions.
-	Condition *Condition `protobuf:"bytes,80,opt,name=condition,proto3" json:"condition,omitempty"`
-	// The node IDs in its Raft configuration. Absent in older versions.
+	Condition  *Condition  `protobuf:"bytes,80,opt,name=condition,proto3" json:"condition,omitempty"`
+	// The node IDs in its Raft configuration.
 	Nodes []string `protobuf:"bytes,81,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// The clusters that an empty node is sure to be foreign. Absent in older versions.
+	// The clusters that an empty node is sure to be foreign.
 	ForeignClusters []string `protobuf:"bytes,82,rep,name=foreign_clusters,json=foreignClusters,proto3" json:"foreign_clusters,omitempty"`
 	// See Config.Region and Config.PreferLeader.
 	Region       string `protobuf:"bytes,90,opt,name=region,proto3" json:"region,omitempty"`
@@ -1608,14 +1607,13 @@ type Condition struct {
 	Findings []*Finding `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`
 	// The nodes that have been unavailable for longer than a restart takes. Only the leader knows.
 	DownNodes []string `protobuf:"bytes,2,rep,name=down_nodes,json=downNodes,proto3" json:"down_nodes,omitempty"`
-	// The problems of proxies. Older nodes would list them as the node's own, and show them to all tenants.
+	// The problems of proxies, which are not shown to all tenants, unlike the node's own.
 	ProxyFindings []*Finding `protobuf:"bytes,3,rep,name=proxy_findings,json=proxyFindings,proto3" json:"proxy_findings,omitempty"`
-	// See Config.BackupSettings. Absent in older versions.
-	BackupSettings *string `protobuf:"bytes,40,opt,name=backup_settings,json=backupSettings,proto3,oneof" json:"backup_settings,omitempty"`
-	// Absent in older versions.
-	StateCheck    *StateCheck `protobuf:"bytes,41,opt,name=state_check,json=stateCheck,proto3" json:"state_check,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// See Config.BackupSettings.
+	BackupSettings *string     `protobuf:"bytes,40,opt,name=backup_settings,json=backupSettings,proto3,oneof" json:"backup_settings,omitempty"`
+	StateCheck     *StateCheck `protobuf:"bytes,41,opt,name=state_check,json=stateCheck,proto3" json:"state_check,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Condition) Reset() {
@@ -2812,8 +2810,7 @@ type QueryRequest struct {
 	Query *fsmpb.Query           `protobuf:"bytes,1,opt,name=query,proto3" json:"query,omitempty"`
 	// Set instead of query.
 	Traffic *trafficpb.Query `protobuf:"bytes,2,opt,name=traffic,proto3" json:"traffic,omitempty"`
-	// Set instead of both: a request to pass on, and the server id of its recipient. Older versions
-	// see an empty query.
+	// Set instead of both: a request to pass on, and the server id of its recipient.
 	Relay         *QueryRequest `protobuf:"bytes,3,opt,name=relay,proto3" json:"relay,omitempty"`
 	RelayTo       string        `protobuf:"bytes,4,opt,name=relay_to,json=relayTo,proto3" json:"relay_to,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -83,8 +83,8 @@ func (s *Service) rollbackFleet(c *rest.Call) (*rest.Response, error) {
 
 // checkUndo refuses an urgent undo of the site check's own revert. That check ignores rollbacks, so
 // the site would stay down. An undo has the strategy "now" and expects a revision. Force does not help,
-// because an older "ecpctl rollout undo" always sends it. Any other rollback to the same revision is an
-// explicit statement.
+// because the previous release's "ecpctl rollout undo" always sends it. Any other rollback to the same
+// revision is an explicit statement.
 func checkUndo(st *fsm.State, to *fsmpb.RollbackFleet) error {
 	isUndo := to.ExpectRevision != nil && to.GetStrategy().GetPreset() == "now"
 	if !isUndo {

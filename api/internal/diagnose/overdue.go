@@ -15,7 +15,7 @@ type proxyKey struct{ tenant, id string }
 // overdueProxies are the connected proxies that have owed an ACK or NACK for too long.
 type overdueProxies struct {
 	keys map[proxyKey]bool
-	// unchecked names the nodes that did not respond, or whose version does not know the query.
+	// unchecked names the nodes that did not respond.
 	unchecked []string
 }
 
@@ -53,8 +53,8 @@ func (k *checkup) hasConnectedProxy() bool {
 	return false
 }
 
-// noteUncheckedStreams adds only a note, because an older node has no problem. It adds none if an
-// unavailable node is already listed.
+// noteUncheckedStreams adds only a note, because one missed query is no problem. It adds none
+// if an unavailable node is already listed.
 func (k *checkup) noteUncheckedStreams() {
 	if len(k.overdue.unchecked) > 0 && !k.nodesMissing {
 		cause := "cannot check whether the proxies of " + strings.Join(k.overdue.unchecked, ", ") + " acknowledge changes"

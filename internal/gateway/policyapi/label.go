@@ -1,11 +1,11 @@
 package policyapi
 
 // LabelExposePolicy marks the policies of a site that `ecpctl expose` manages, and the Backends that
-// they need. Pruning spares them, and earlier releases of ecpctl do not know the label.
+// they need. Pruning spares them.
 const LabelExposePolicy = "ecp.internal/expose-policy"
 
-// AnnotationProxyHeaders makes a route send X-Real-IP and X-Forwarded-Host if its value is "set". Older
-// nodes and other implementations ignore its prefix, and a site's filter then only removes those headers.
+// AnnotationProxyHeaders makes a route send X-Real-IP and X-Forwarded-Host if its value is "set". Other
+// implementations ignore its prefix, and a site's filter then only removes those headers.
 const AnnotationProxyHeaders = "expose.ecp.internal/proxy-headers"
 
 // MaxBufferedSiteBytes is the largest `--max-body` with which proxies buffer a site's chunked

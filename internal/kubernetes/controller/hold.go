@@ -66,8 +66,7 @@ type heldChange struct {
 	saved bool
 }
 
-// label returns "ID MESSAGE", or "ID JSON MESSAGE" for a hold that ends automatically. Older
-// controllers take the JSON for a part of the message.
+// label returns "ID MESSAGE", or "ID JSON MESSAGE" for a hold that ends automatically.
 func (h heldChange) label() string {
 	prefix := h.id + " "
 	if h.release.Proxies > 0 {

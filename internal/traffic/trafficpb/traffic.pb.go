@@ -335,7 +335,7 @@ type Answer struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Fleets []*Fleet               `protobuf:"bytes,1,rep,name=fleets,proto3" json:"fleets,omitempty"`
 	Agents []*Agent               `protobuf:"bytes,2,rep,name=agents,proto3" json:"agents,omitempty"`
-	// Set if the query asks for it, except by nodes that are too old to have a request log.
+	// Set if the query asks for it.
 	Requests *RequestAnswer `protobuf:"bytes,3,opt,name=requests,proto3" json:"requests,omitempty"`
 	// One for each of the query's spans, or none if the node knows nothing of the fleet.
 	Evidence      []*Evidence      `protobuf:"bytes,4,rep,name=evidence,proto3" json:"evidence,omitempty"`
