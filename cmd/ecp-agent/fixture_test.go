@@ -41,7 +41,7 @@ func must[T any](v T, err error) T {
 // internal/test/e2e uses real nodes.
 type fakeNode struct {
 	token agentapi.Token
-	ca    pki.CA
+	ca    *pki.Authority
 
 	mu sync.Mutex
 	nodeState
@@ -75,7 +75,7 @@ func newFakeNode(t *testing.T) *fakeNode {
 	if err := pki.Init(dir, "test"); err != nil {
 		t.Fatal(err)
 	}
-	n := &fakeNode{ca: pki.CA{Authority: must(pki.Open(dir, pki.Nodes))}}
+	n := &fakeNode{ca: must(pki.Open(dir, pki.Nodes))}
 	bundle := must(os.ReadFile(filepath.Join(dir, "nodes.crt")))
 	pair := must(n.ca.Issue(pki.Request{Who: spiffe.Name{Node: "cp-0"}, For: time.Hour}))
 	listener := must(tls.Listen("tcp", "127.0.0.1:0", &tls.Config{

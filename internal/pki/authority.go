@@ -143,18 +143,14 @@ func newAuthority(at string, certs []*x509.Certificate, rawKey []byte) (*Authori
 	return &Authority{cert: certs[i], key: signer, trustDomain: certs[i].URIs[0].Host}, nil
 }
 
-// CA is an Authority that also gives access to its certificate and key. It is a separate type because
-// the methods of Authority are public API, through package internal/pki.
-type CA struct{ *Authority }
-
 // Certificate returns the CA's own certificate, which the caller must not modify.
-func (a CA) Certificate() *x509.Certificate { return a.cert }
+func (a *Authority) Certificate() *x509.Certificate { return a.cert }
 
 // Key returns the CA's private key.
-func (a CA) Key() crypto.Signer { return a.key }
+func (a *Authority) Key() crypto.Signer { return a.key }
 
 // TrustDomain returns the SPIFFE trust domain of the certificates that the CA issues.
-func (a CA) TrustDomain() string { return a.trustDomain }
+func (a *Authority) TrustDomain() string { return a.trustDomain }
 
 // Request describes a certificate.
 type Request struct {

@@ -30,7 +30,7 @@ func TestInitKeepsACAWhoseKeyIsElsewhere(t *testing.T) {
 func TestCertificatesSurviveAClockCorrection(t *testing.T) {
 	_, directory, files := selfIssued(t)
 	cas := directory.Current()
-	issue := func(ca *CA, who spiffe.Name) *x509.Certificate {
+	issue := func(ca *Authority, who spiffe.Name) *x509.Certificate {
 		pair, err := ca.Issue(Request{Who: who, For: time.Hour})
 		must(t, err)
 		certs, err := parseCertificates("issued", pair.Certificate)

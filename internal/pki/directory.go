@@ -25,9 +25,9 @@ type Directory struct {
 // CAs is an immutable version of the content of a [Directory].
 type CAs struct {
 	// Nodes is nil if nodes.key is kept elsewhere.
-	Nodes *CA
+	Nodes *Authority
 	// Proxies signs the certificates of enrolled proxies.
-	Proxies *CA
+	Proxies *Authority
 	// NodeBundle and ProxyBundle are the certificates in nodes.crt and proxies.crt, as PEM. Each
 	// has more than one during a CA rotation.
 	NodeBundle, ProxyBundle []byte
@@ -97,7 +97,7 @@ func (d *Directory) reload() (bool, error) {
 	return true, nil
 }
 
-func (d *Directory) authority(at string, certs []*x509.Certificate, key []byte) (*CA, error) {
+func (d *Directory) authority(at string, certs []*x509.Certificate, key []byte) (*Authority, error) {
 	a, err := newAuthority(at, certs, key)
 	if err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func (d *Directory) authority(at string, certs []*x509.Certificate, key []byte) 
 	if a.trustDomain != d.trustDomain {
 		return nil, fmt.Errorf("%s.crt is a CA for the trust domain %s, but --trust-domain is %s", at, a.trustDomain, d.trustDomain)
 	}
-	return &CA{a}, nil
+	return a, nil
 }
 
 // Chain returns the node certificate in f with its complete chain, and the node CA that ends the

@@ -1,5 +1,4 @@
-// Package pki issues and loads the mTLS certificates that authenticate nodes and proxies. Package
-// internal/pki exports some of it, so the methods of Authority, Files and Pair are public API.
+// Package pki issues and loads the mTLS certificates that authenticate nodes and proxies.
 //
 // Nodes and proxies have separate certificate authorities (CAs), so that a proxy cannot impersonate
 // a node. Certificates carry SPIFFE IDs in a single trust domain, which identifies the cluster.

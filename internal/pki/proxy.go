@@ -26,6 +26,6 @@ func ForProxy(dir, tenant, fleet, proxy string, validFor time.Duration) (*bootst
 		return nil, err
 	}
 	return &bootstrap.Material{
-		Certificate: pair.Certificate, Key: pair.Key, Authority: nodes, TrustDomain: CA{Authority: proxies}.TrustDomain(),
+		Certificate: pair.Certificate, Key: pair.Key, Authority: nodes, TrustDomain: proxies.TrustDomain(),
 	}, nil
 }

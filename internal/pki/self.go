@@ -20,7 +20,7 @@ type SelfIssued struct {
 
 	mu     sync.Mutex
 	pair   *Pair
-	issuer *CA
+	issuer *Authority
 	issued time.Time
 }
 

@@ -66,7 +66,7 @@ func TestPKIDirOfAnExistingCluster(t *testing.T) {
 	noError(t, os.Rename(filepath.Join(offline, "nodes.crt"), filepath.Join(dir, "nodes.crt")))
 	c, err := parse(t, nil, args...)
 	noError(t, err)
-	if _, ca, err := c.Identity.NodeChain(); err != nil || !ca.Equal((pki.CA{Authority: nodes}).Certificate()) || c.Identity.HTTP != nil {
+	if _, ca, err := c.Identity.NodeChain(); err != nil || !ca.Equal(nodes.Certificate()) || c.Identity.HTTP != nil {
 		t.Errorf("the chain must end with the offline CA, and the REST API must not change: %v", err)
 	}
 	server, err := c.Identity.Proxies.Server().GetConfigForClient(&tls.ClientHelloInfo{})

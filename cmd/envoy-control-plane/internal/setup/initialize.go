@@ -252,7 +252,7 @@ func (m *machine) generateKeys(restoring bool) error {
 	}
 	trustDomain := m.setting("trust-domain")
 	if ca, err := pki.Open(m.dir, pki.Nodes); err == nil {
-		trustDomain = cmp.Or(trustDomain, pki.CA{Authority: ca}.TrustDomain())
+		trustDomain = cmp.Or(trustDomain, ca.TrustDomain())
 	}
 	if trustDomain != "" && trustDomain != pki.DefaultTrustDomain {
 		m.file.set("trust-domain", trustDomain)

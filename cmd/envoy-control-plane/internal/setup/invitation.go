@@ -41,7 +41,7 @@ func (v *Invitation) Digest() []byte {
 }
 
 // signInvitation returns the secret of a new invitation.
-func signInvitation(ca *pki.CA, nodeID, clusterID string, now time.Time) ([]byte, error) {
+func signInvitation(ca *pki.Authority, nodeID, clusterID string, now time.Time) ([]byte, error) {
 	v := &Invitation{NodeID: nodeID, ClusterID: clusterID, Issued: now}
 	_, _ = rand.Read(v.nonce[:]) // never fails
 	signature, err := ca.Key().Sign(rand.Reader, v.Digest(), crypto.SHA256)
@@ -61,7 +61,7 @@ func decodeInvitation(nodeID string, secret []byte) (v *Invitation, signature []
 }
 
 // VerifyInvitation returns nil unless the CA signed the secret for this node ID.
-func VerifyInvitation(ca *pki.CA, nodeID string, secret []byte) *Invitation {
+func VerifyInvitation(ca *pki.Authority, nodeID string, secret []byte) *Invitation {
 	v, signature, err := decodeInvitation(nodeID, secret)
 	key, ok := ca.Certificate().PublicKey.(*ecdsa.PublicKey)
 	if err != nil || !ok || !ecdsa.VerifyASN1(key, v.Digest(), signature) {

@@ -51,7 +51,7 @@ func JoinResponse(c *config.Config, cas *pki.CAs, join []string) (*agentapi.Join
 	for _, key := range i.GossipKeys {
 		files[gossipKeyFile] = append(base64.StdEncoding.AppendEncode(files[gossipKeyFile], key), '\n')
 	}
-	for name, ca := range map[string]*pki.CA{nodeKeyFile: cas.Nodes, proxyKeyFile: cas.Proxies} {
+	for name, ca := range map[string]*pki.Authority{nodeKeyFile: cas.Nodes, proxyKeyFile: cas.Proxies} {
 		der, err := x509.MarshalPKCS8PrivateKey(ca.Key())
 		if err != nil {
 			return nil, err
