@@ -11,8 +11,8 @@ import (
 // creates no revision, so an expected revision cannot tell that the review has missed one. From
 // LevelSafeDefaults on, a command can state the safeguards that its review has considered.
 
-// checkSafeguards rejects a performed command that has ended a safeguard, or inherited a kept pause,
-// that it does not expect. The node then reviews it again.
+// checkSafeguards rejects a performed command that has ended a safeguard, inherited a kept pause or
+// followed a revision that it does not expect. The node then reviews it again.
 func (t *transition) checkSafeguards(c *fsmpb.Command, r *fsmpb.Result) *Error {
 	expected := c.GetExpectSafeguards()
 	if expected == nil || t.level < LevelSafeDefaults {
@@ -27,11 +27,12 @@ func (t *transition) checkSafeguards(c *fsmpb.Command, r *fsmpb.Result) *Error {
 	running, _ := t.RunningRollout(f)
 	endsAnother := override != nil && !proto.Equal(override, expected.Override)
 	inheritsAnother := rolloutstate.IsPauseKept(running) && running.KeptSince != expected.KeptSince
-	if !endsAnother && !inheritsAnother {
+	followsAnother := expected.Revision != 0 && expected.Revision != old.GetRevision()
+	if !endsAnother && !inheritsAnother && !followsAnother {
 		return nil
 	}
 	return Refusal(CodeTranslationStale,
-		"the rollout of fleet %q changed while the write was being reviewed; nothing was written, so it is safe to retry",
+		"fleet %q changed while the write was being reviewed; nothing was written, so it is safe to retry",
 		expected.Fleet)
 }
 

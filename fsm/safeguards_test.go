@@ -17,9 +17,12 @@ func TestWriteExpectsSafeguards(t *testing.T) {
 		before, write *fsmpb.Command
 		ends          fsmpb.Override_Safeguard
 		keptSince     uint64
+		revision      uint64
 		isStale       bool
 	}{
 		{name: "another write", before: otherChange("0", nil), write: write()},
+		{name: "an unexpected revision", before: otherChange("0", nil), write: write(), revision: 2, isStale: true},
+		{name: "an expected revision", before: otherChange("0", nil), write: write(), revision: 3},
 		{name: "a pause", before: pause, write: write(), isStale: true},
 		{name: "a pause and a batch", before: pause, write: batched, isStale: true},
 		{name: "a pause and its undo", before: pause, write: rollback("edge", 1)},
@@ -31,7 +34,7 @@ func TestWriteExpectsSafeguards(t *testing.T) {
 		{name: "a kept pause and no change", before: keepPause(), write: change("edge", resource(fsm.TypeListener, "l", "2"))},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			c.write.ExpectSafeguards = &fsmpb.ExpectSafeguards{Fleet: "edge", KeptSince: c.keptSince}
+			c.write.ExpectSafeguards = &fsmpb.ExpectSafeguards{Fleet: "edge", KeptSince: c.keptSince, Revision: c.revision}
 			if c.ends != fsmpb.Override_SAFEGUARD_UNSPECIFIED {
 				c.write.ExpectSafeguards.Override = &fsmpb.Override{Revision: 2, Safeguard: c.ends}
 			}

@@ -2,7 +2,6 @@ package api_test
 
 import (
 	"context"
-	"strings"
 	"sync/atomic"
 	"testing"
 

@@ -114,7 +114,7 @@ func TestHarmlessWritesHaveNoFindings(t *testing.T) {
 	r.put(secretsPath+"/site", tlsSecret(issued(t, "site", "ca", time.Hour, "app.example.com")), withReview...).findsNothing()
 	r.patchSite("", `{"tls":{"secret":"site"},"basic_auth_user":["ann"]}`, withReview...).findsNothing()
 	r.patchSite("", `{"basic_auth_user":["ann","bob"]}`, withReview...).findsNothing()
-	r.put(secretsPath+"/site", `{"generic_secret":{"secret":{"inline_string":"x"}}}`).is(200)
+	r.put(secretsPath+"/site?force=true", `{"generic_secret":{"secret":{"inline_string":"x"}}}`).is(200)
 	r.post(secretsPath+"/site/rollback", "{}", withReview...).findsNothing()
 	r.delete(exposedPath, withReview...).findsNothing()
 

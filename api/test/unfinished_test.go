@@ -222,7 +222,8 @@ func TestNoWriteEndsThePauseOfARestore(t *testing.T) {
 func TestKeyRotationEndsNoPause(t *testing.T) {
 	t.Parallel()
 	r := newUnfinished(t, 4, `"prove"`)
-	old := decoded[wire.Issuer](r.put(issuersPath+"/le", terms), 201).Thumbprint
+	r.put(issuersPath+"/le", terms).is(201)
+	old := decoded[wire.Issuer](r.get(issuersPath+"/le"), 200).Thumbprint
 	answering := strings.Replace(hcm, `"route":{"cluster":"CLUSTER"}`, `"direct_response":{"status":200,"body":{"inline_string":"`+old+`"}}`, 1)
 	r.post(changePath, upserts(answering)).is(201)
 	r.post(rolloutPath+"/pause", "").is(200)

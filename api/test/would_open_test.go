@@ -185,6 +185,18 @@ func TestRollbackThatOpensASite(t *testing.T) {
 	}
 }
 
+func TestUndoOfOneRevisionAfterAnAbort(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withEnvoy, withSealer).withFleet()
+	r.expose("app", plainSite)
+	r.verdict(fsmpb.RolloutVerdict_ADVANCE)
+	r.expose("app", `{"compress":true}`)
+	r.post(fleetPath+"/rollout/abort", "").is(200)
+	r.expose("app", `{"allow":["10.0.0.0/8"]}`)
+	r.post(rollbackPath, `{"to":2}`).opens("app.example.com / loses its allow list")
+	r.post(rollbackPath, `{"to":1}`).is(201)
+}
+
 // rollbackRacer lets another write precede the next rollback.
 type rollbackRacer struct {
 	*node

@@ -24,9 +24,7 @@ func (r *Review) hasAccessControl() bool {
 
 // openings finds the served paths that lose access control, although the write does not ask for that.
 func (r *Review) openings(context.Context) ([]wire.FieldError, error) {
-	// The rollback of a single revision is a revert: it removes only what that revision added.
-	isRevert := r.intent.Kind == Rollback && r.change.Restores+1 == r.from.Info.GetRevision()
-	if r.from == r.to || isRevert {
+	if r.from == r.to || r.undoesOneRevision() {
 		return nil, nil
 	}
 	if !r.intent.Quick {
@@ -48,6 +46,17 @@ func (r *Review) openings(context.Context) ([]wire.FieldError, error) {
 		}
 	}
 	return list(wire.CodeWouldOpen, details, "the change removes further access control"), nil
+}
+
+// undoesOneRevision reports whether the write is a rollback that equals a revert of the latest revision.
+// Its target may be older than the previous revision, if a failed change and its rollback lie in between.
+func (r *Review) undoesOneRevision() bool {
+	if r.change.Restores == 0 {
+		return false
+	}
+	number := r.from.Info.GetRevision() - 1
+	previous := r.revision(number)
+	return r.change.Restores == number || previous != nil && len(fsm.Diff(previous, r.to)) == 0
 }
 
 // uncheckedOpenings says that [Review.openings] may have missed something. That refuses nothing, because

@@ -34,7 +34,10 @@ type check struct {
 
 // checks is in the order of a response's findings. Those of probes follow.
 var checks = [...]check{
-	{find: (*Review).overtakenRevisions, policy: whileUnfinished, refusal: refuseUnfinished, everyAttempt: true},
+	{
+		find: (*Review).overtakenRevisions, policy: whileUnfinished, refusal: refuseUnfinished,
+		applies: (*Review).hasSafeguard, everyAttempt: true,
+	},
 	{find: (*Review).lostCertificates, policy: unlessForced, refusal: refuseImmediately, everyAttempt: true},
 	{find: (*Review).unusableLiveData, policy: unlessForcedOrRestored, refusal: refuseImmediately, everyAttempt: true},
 	{find: (*Review).providersMovedForOthers, policy: ifProvidersAreSent, refusal: refuseImmediately, everyAttempt: true},

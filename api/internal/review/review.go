@@ -118,6 +118,29 @@ func (r *Review) Enforce(ctx context.Context, change Change) error {
 	return nil
 }
 
+// Precondition returns the facts on which the current attempt's review rests, or nil if Apply need not
+// or cannot compare them.
+func (r *Review) Precondition() *fsmpb.ExpectSafeguards {
+	if r.change.Before.FeatureLevel() < fsm.LevelSafeDefaults {
+		return nil
+	}
+	// Otherwise, a rollback could remove a login that another job adds in the meantime.
+	needsRevision := r.change.Restores > 0 && unlessDeliberate(r) == enforce
+	if !needsRevision && !r.heedsSafeguards() {
+		return nil
+	}
+	expected := &fsmpb.ExpectSafeguards{Fleet: r.change.Fleet}
+	if needsRevision {
+		expected.Revision = r.fleet().GetRevision()
+	}
+	isConsidered := whileUnfinished(r) == enforce || !r.heedsSafeguards()
+	if isConsidered && r.simulate() {
+		expected.Override = r.change.Override()
+		expected.KeptSince = r.running().GetKeptSince()
+	}
+	return expected
+}
+
 // IsDue reports whether [Review.Decide] must precede the write.
 func (r *Review) IsDue() bool { return len(r.early) > 0 || r.refusal != "" }
 

@@ -34,7 +34,7 @@ func whileUnfinished(r *Review) action {
 		return onRequest(r)
 	case before.ReadOnly() != nil:
 		return skip // Apply refuses the write with a better reason
-	case before.FeatureLevel() < fsm.LevelSafeDefaults, hasSafeguard(r.running()):
+	case before.FeatureLevel() < fsm.LevelSafeDefaults, r.hasSafeguard():
 		return enforce
 	}
 	return skip
@@ -52,8 +52,9 @@ func (r *Review) running() *fsmpb.Rollout {
 	return rollout
 }
 
-// hasSafeguard reports whether a rollout, which may be nil, is paused or has an approval or a bake time ahead.
-func hasSafeguard(rollout *fsmpb.Rollout) bool {
+// hasSafeguard reports whether the fleet's rollout is paused, or has an approval or a bake time ahead.
+func (r *Review) hasSafeguard() bool {
+	rollout := r.running()
 	if rollout == nil || !rolloutstate.IsOpen(rollout) {
 		return false
 	}
@@ -61,24 +62,10 @@ func hasSafeguard(rollout *fsmpb.Rollout) bool {
 	return rolloutstate.IsPaused(rollout) || slices.ContainsFunc(rollout.GetSteps()[rollout.GetStep():], waits)
 }
 
-// Precondition returns the safeguards that the current attempt has considered, or nil if Apply need not
-// compare them.
-func (r *Review) Precondition() *fsmpb.ExpectSafeguards {
-	if !r.heedsSafeguards() || r.change.Before.FeatureLevel() < fsm.LevelSafeDefaults {
-		return nil
-	}
-	expected := &fsmpb.ExpectSafeguards{Fleet: r.change.Fleet}
-	if whileUnfinished(r) == enforce && r.simulate() {
-		expected.Override = r.change.Override()
-		expected.KeptSince = r.running().GetKeptSince()
-	}
-	return expected
-}
-
 // overtakenRevisions finds the unfinished revisions that the write takes past a safeguard.
 func (r *Review) overtakenRevisions(context.Context) ([]wire.FieldError, error) {
 	running := r.running()
-	if r.from == r.to || !hasSafeguard(running) || r.mayFix(running) {
+	if r.from == r.to || !r.hasSafeguard() || r.mayFix(running) {
 		return nil, nil
 	}
 	safeguard, err := r.endedSafeguard(running)
