@@ -4,8 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
+	"github.com/hashicorp/raft"
+
+	"github.com/org/envoy-control-plane/cluster/clusterpb"
 	"github.com/org/envoy-control-plane/fsm"
 )
 
@@ -16,6 +21,9 @@ import (
 // floorRetry is the pause between two requests for the raise. For each, the leader probes all servers
 // while it holds the membership, which must stay available to remove a dead one.
 const floorRetry = time.Second
+
+// floorPoll is the pause between two checks whether a node has applied the raise.
+const floorPoll = 10 * time.Millisecond
 
 // isBelowFloor reports whether this node's state belongs to a cluster that has not reached the floor.
 func (n *Node) isBelowFloor() bool {
@@ -30,6 +38,24 @@ func (n *Node) reportedLevel() uint32 {
 		return n.deps.floor
 	}
 	return n.deps.supports
+}
+
+// probeLevels is like probeAll, but waits briefly for the servers that have not yet applied the rise
+// to the floor. Until they have, they name the floor, which would prevent finalizing.
+func (n *Node) probeLevels(ctx context.Context, rt *runtime, servers []raft.Server) map[string]*clusterpb.NodeInfo {
+	deadline := time.Now().Add(probeTimeout)
+	for {
+		infos := n.probeAll(ctx, rt, servers)
+		isSettled := !slices.ContainsFunc(slices.Collect(maps.Values(infos)), n.mayHideLevel)
+		if isSettled || time.Now().After(deadline) || !pause(ctx, floorPoll) {
+			return infos
+		}
+	}
+}
+
+// mayHideLevel reports whether a server may name the floor only because it lags behind this node.
+func (n *Node) mayHideLevel(info *clusterpb.NodeInfo) bool {
+	return supportedLevel(info) == n.deps.floor && info.GetIndex() < n.State().LevelIndex()
 }
 
 // raiseToFloor runs until the cluster has reached the floor.
@@ -105,7 +131,7 @@ func (n *Node) awaitFloor(ctx context.Context) error {
 		if by := n.fence.fencedBy(); by != nil {
 			return fencedError(by)
 		}
-		if n.waitedForLeader(began, n.cfg.Failover) || !pause(ctx, 10*time.Millisecond) {
+		if n.waitedForLeader(began, n.cfg.Failover) || !pause(ctx, floorPoll) {
 			return n.floorRefusal()
 		}
 	}

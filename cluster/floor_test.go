@@ -158,7 +158,8 @@ func TestFinalizeFromBelowTheFloor(t *testing.T) {
 		lead.restartAs(fsm.SupportedLevel, testFloor)
 		follower.restartAs(fsm.SupportedLevel, testFloor)
 		must(t, follower.node.RemoveNode(t.Context(), dead.cfg.NodeID))
-		_, err := follower.node.Finalize(t.Context(), "ann")
+		// The leader applies the rise to the floor before the other node does.
+		_, err := leader(t, []*site{lead, follower}).node.Finalize(t.Context(), "ann")
 		must(t, err)
 		wantLevel(t, fsm.SupportedLevel, lead, follower)
 	})

@@ -97,7 +97,7 @@ func (n *Node) finalizeAsLeader(ctx context.Context, by string, upTo uint32) (*f
 // and the servers that do not support it.
 func (n *Node) commonLevel(ctx context.Context, rt *runtime, upTo uint32) (level uint32, lacking []string) {
 	servers := rt.servers()
-	infos := n.probeAll(ctx, rt, servers)
+	infos := n.probeLevels(ctx, rt, servers)
 	for _, info := range infos {
 		level = max(level, supportedLevel(info))
 	}
