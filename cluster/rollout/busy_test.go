@@ -326,6 +326,31 @@ func TestRejectionSparesAnEarlierLogin(t *testing.T) {
 	}
 }
 
+// No queue forms behind a step that bakes, so each write restarts the step in which the search would end.
+func TestBusyWriterDoesNotProlongTheSearch(t *testing.T) {
+	t.Parallel()
+	inWorld(t, 1, "aaa", func(w *world) {
+		w.setStrategy(fsm.Preset("canary"))
+		bad := w.put(fsm.TypeRoute, "bad", invalid).Revision
+		for n := range 50 {
+			w.put(fsm.TypeRoute, "other", fmt.Sprint(n))
+			w.sleep(searchTime / 2)
+		}
+		if got := outcomes.Of(w.state, "default", "edge", bad).Kind; got != outcomes.Undone {
+			t.Errorf("the rejected revision is %s", got)
+		}
+
+		// A later rejection starts a new streak.
+		w.sleep(2 * streakGap)
+		earlier := w.put(fsm.TypeCluster, login, "x").Revision
+		w.put(fsm.TypeCluster, "bad", invalid)
+		w.sleep(10 * time.Minute)
+		if got := outcomes.Of(w.state, "default", "edge", earlier).Kind; got != outcomes.Stable {
+			t.Errorf("the login before the next rejection is %s", got)
+		}
+	})
+}
+
 // outdatedCheck is a site check whose verdict a concurrent write always outdates.
 type outdatedCheck struct{ w *world }
 
