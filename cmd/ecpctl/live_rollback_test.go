@@ -40,13 +40,18 @@ func TestTheWayBackFromAnEmptyService(t *testing.T) {
 	}
 	ecpctl(t, s, "", "endpoints", "history", "web").exits(cli.ExitDone).prints("NUMBER  ENDPOINTS", "5       1", "2       0")
 	ecpctl(t, s, "", "endpoints", "diff", "web", "--to", "2").exits(cli.ExitDone).prints("from the current version to version 2", "  -  - endpoint:")
-	ecpctl(t, s, "", "endpoints", "rollback", "web", "--to", "2").exits(cli.ExitDone).complains(webIsEmptied, "rollback web --to 6")
+	ecpctl(t, s, "", "endpoints", "rollback", "web", "--to", "2").exits(cli.ExitDone).complains(webIsEmptied, "rollback web --to 7")
 	ecpctl(t, s, "", "endpoints", "diff", "web", "-o", "json").exits(cli.ExitDone).prints(`"after": {`)
-	ecpctl(t, s, "", "endpoints", "rollback", "web").exits(cli.ExitDone).prints("back to 6")
+	ecpctl(t, s, "", "endpoints", "rollback", "web").exits(cli.ExitDone).prints("back to 7")
 	ecpctl(t, s, "", "endpoints", "rollback", "web", "--to", "99").exits(cli.ExitFailed).complains("endpoints_not_found")
-	ecpctl(t, s, "", "endpoints", "delete", "web", "--force").exits(cli.ExitDone)
-	ecpctl(t, s, "", "endpoints", "diff", "web").exits(cli.ExitDone).prints("added endpoints web")
-	ecpctl(t, s, "", "endpoints", "list", "--deleted").exits(cli.ExitDone).prints("web      1")
+
+	// Only a service that no fleet uses disappears.
+	ecpctl(t, s, "", "endpoints", "put", "old", "10.0.0.1:80").exits(cli.ExitDone)
+	for _, service := range []string{"web", "old"} {
+		ecpctl(t, s, "", "endpoints", "delete", service, "--force").exits(cli.ExitDone)
+	}
+	ecpctl(t, s, "", "endpoints", "diff", "old").exits(cli.ExitDone).prints("added endpoints old")
+	ecpctl(t, s, "", "endpoints", "list", "--deleted").exits(cli.ExitDone).prints("old      1").omits("web")
 }
 
 // The printed command is for the same tenant, and safe to paste.

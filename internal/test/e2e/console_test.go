@@ -535,15 +535,25 @@ func TestConsoleOfServicesAndSecrets(t *testing.T) {
 	}
 
 	c.ecpctl(0, "", "endpoints", "delete", "web", "--force")
-	b.sees("deleted")
-	b.press("Services")
-	b.lacks("web")
-	b.choose("deleted")
-	b.press("web")
-	b.sees("deleted", "edge: cluster shop")
+	b.sees("no endpoints") // a service that is in use keeps an empty list
 	b.press("roll back to 3")
 	b.press("Roll back to version 3")
 	b.sees("10.0.0.1:80")
+
+	b.press("Services")
+	b.press("other")
+	b.sees("10.0.0.9:80")
+	c.ecpctl(0, "", "endpoints", "delete", "other")
+	b.sees("deleted")
+	b.press("Services")
+	b.lacks("other")
+	c.ecpctl(0, strings.NewReplacer("shop", "blog", "web", "other").Replace(serving), "apply", "-f", "-", "--fleet", "edge")
+	b.choose("deleted")
+	b.press("other")
+	b.sees("deleted", "edge: cluster blog")
+	b.press("roll back to 1")
+	b.press("Roll back to version 1")
+	b.sees("10.0.0.9:80")
 
 	b.press("Certificates")
 	b.sees("edge-tls", "secret")

@@ -25,9 +25,10 @@ func TestEveryPlaceTellsOfARejection(t *testing.T) {
 	c.proven("edge")
 
 	named := strings.Replace(good, "127.0.0.1", "example.org", 1)
-	apply := func(code int, files, want string) {
+	apply := func(code int, files, want string, flags ...string) {
 		t.Helper()
-		if out := c.ecpctl(code, files, "apply", "-f", "-", "--fleet", "edge", "--prune", "--wait=2m"); !strings.Contains(out, want) {
+		args := append([]string{"apply", "-f", "-", "--fleet", "edge", "--prune", "--wait=2m"}, flags...)
+		if out := c.ecpctl(code, files, args...); !strings.Contains(out, want) {
 			t.Errorf("apply does not print %q:\n%s", want, out)
 		}
 	}
@@ -37,7 +38,9 @@ func TestEveryPlaceTellsOfARejection(t *testing.T) {
 			t.Errorf("the list of proxies is wrong:\n%s", out)
 		}
 	}
-	apply(4, named, "malformed IP address")
+	apply(1, named, "unusable_endpoints")
+	listed(false)
+	apply(4, named, "malformed IP address", "--force")
 	listed(true)
 	apply(0, good, "all synced")
 	listed(false)
