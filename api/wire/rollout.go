@@ -151,6 +151,8 @@ type RolloutStep struct {
 	// Selector and Approval are those of the strategy's step. A step for each zone selects its zone.
 	Selector string `json:"selector,omitempty"`
 	Approval bool   `json:"approval,omitempty"`
+	// Bake is how long the step must cause no trouble before the next one, or empty for no time.
+	Bake string `json:"bake,omitempty"`
 }
 
 // Gate is a condition for the next step.

@@ -134,7 +134,7 @@ func (e *exposedSites) applySites(ctx context.Context, sites []hostedSite, withS
 		if err := writeFile(file, text); err != nil {
 			return err
 		}
-		if err := e.command(ctx, "sites", "apply", "-f", file, "--force"); err != nil { // or it refuses to grow so fast
+		if err := e.command(ctx, "sites", "apply", "-f", file, "--force", "--wait=false"); err != nil { // or it refuses to grow so fast
 			return err
 		}
 	}
@@ -148,7 +148,7 @@ func (e *exposedSites) command(ctx context.Context, args ...string) error {
 }
 
 func (e *exposedSites) expose(ctx context.Context, site hostedSite, flags ...string) error {
-	args := []string{"expose", site.name, site.backend, "--https-port", strconv.Itoa(e.httpsPort)}
+	args := []string{"expose", site.name, site.backend, "--https-port", strconv.Itoa(e.httpsPort), "--wait=false"}
 	return e.command(ctx, append(args, flags...)...)
 }
 

@@ -103,6 +103,7 @@ func TestApplySendsEverythingWhereItBelongs(t *testing.T) {
 		changeRequest, // the dry run
 		"PUT /tenants/default/fleets/edge",
 		"PUT /tenants/default/endpoints/a%2Fb", changeRequest,
+		"GET /tenants/default/fleets/edge", // it has no proxies to watch
 	}, "\n")
 	if s.order() != want {
 		t.Errorf("asked\n%s\nwant\n%s", s.order(), want)

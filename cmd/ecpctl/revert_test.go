@@ -51,7 +51,16 @@ func TestFailedRolloutListsWhatIsStillLive(t *testing.T) {
 	t.Parallel()
 	p, good, bad := stableSite(t)
 	p.ending(fsmpb.RolloutVerdict_FAIL).run(bad+endpointsDocument("new"), "apply -f - --fleet edge --wait").exits(cli.ExitRejected).
-		complains("still live: endpoints web", revertEndpoints, "still live: secret pw", revertSecret, "ecpctl endpoints delete new\n")
+		prints("endpoints web: back to 1").complains("still live: secret pw", revertSecret, "ecpctl endpoints delete new\n")
+	p.run("", "secrets rollback pw --to 1").exits(cli.ExitDone)
+	p.run(good, "diff -f - --fleet edge --exit-code").exits(cli.ExitDone)
+}
+
+func TestUndoListsWhatAnUnwatchedFailureLeftLive(t *testing.T) {
+	t.Parallel()
+	p, good, bad := stableSite(t)
+	p.run(bad, "apply -f - --fleet edge --wait=false").exits(cli.ExitDone)
+	p.node.verdict(t, fsmpb.RolloutVerdict_FAIL, "as the test wants")
 	p.run("", "endpoints put unrelated 10.0.0.1:80").exits(cli.ExitDone)
 	p.writesNothing("", "rollout undo --fleet edge").exits(cli.ExitDone).complains(revertEndpoints, revertSecret).omits("unrelated")
 	p.run("", "endpoints rollback web --to 1").exits(cli.ExitDone)
@@ -128,7 +137,7 @@ func TestSeparateWritesAreNotAtomic(t *testing.T) {
 	p, _, bad := stableSite(t)
 	p.behind(tooLarge).writesNothing(bad, "apply -f - --fleet edge --atomic").exits(cli.ExitFailed).complains("request limit")
 	p.ending(fsmpb.RolloutVerdict_FAIL).behind(tooLarge).run(bad, "apply -f - --fleet edge --wait").exits(cli.ExitRejected).
-		complains(revertEndpoints, revertSecret)
+		prints("endpoints web: back to 1").complains(revertSecret)
 }
 
 // If the revision stays, the version that was applied with it is the one to return to.

@@ -43,6 +43,8 @@ type singleNode struct {
 	lacksSecret atomic.Bool
 	// rejects means that proxy p1 is rejected unless a query is about a revision.
 	rejects atomic.Bool
+	// outsideStep is the number of proxies that the current step of a rollout does not reach.
+	outsideStep atomic.Uint32
 
 	mu      sync.Mutex
 	proxies []*fsmpb.ProxySync
@@ -62,7 +64,8 @@ func (l *singleNode) Gather(_ context.Context, q *fsmpb.Query) ([]*fsmpb.Answer,
 		return []*fsmpb.Answer{{Node: "cp-0", Answer: &fsmpb.Answer_Retry{Retry: &fsmpb.RetryAnswer{Retried: 2}}}},
 			map[string]error{"cp-1": errors.New("no answer")}
 	case q.GetRollout() != nil:
-		return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Rollout{Rollout: &fsmpb.RolloutAnswer{Proxies: uint32(len(l.proxies))}}}}, nil
+		step := &fsmpb.RolloutAnswer{Proxies: uint32(len(l.proxies)) - l.outsideStep.Load()}
+		return []*fsmpb.Answer{{Answer: &fsmpb.Answer_Rollout{Rollout: step}}}, nil
 	case q.GetFleet() == nil, l.lacksSecret.Load() && q.GetFleet().GetRevision() == 0:
 		return nil, nil
 	case l.rejects.Load() && q.GetFleet().GetRevision() == 0:

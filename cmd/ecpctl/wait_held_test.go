@@ -25,9 +25,9 @@ func TestWaitCountsHeldProxies(t *testing.T) {
 	ecpctl(t, s, "", "create", "fleet", "edge").exits(cli.ExitDone)
 	l.connected(t, 4)
 	l.proxies[0].State, l.proxies[0].Revision = fsmpb.ProxySync_PENDING, 1
-	ecpctl(t, s, first, "apply", "-f", "-", "--fleet", "edge").exits(cli.ExitDone)
+	ecpctl(t, s, first, "apply", "-f", "-", "--fleet", "edge", "--wait=false").exits(cli.ExitDone)
 	l.verdict(t, fsmpb.RolloutVerdict_ADVANCE, "")
-	ecpctl(t, s, second, "apply", "-f", "-", "--fleet", "edge").exits(cli.ExitDone)
+	ecpctl(t, s, second, "apply", "-f", "-", "--fleet", "edge", "--wait=false").exits(cli.ExitDone)
 	hold("p1")
 	for range 2 {
 		l.verdict(t, fsmpb.RolloutVerdict_ADVANCE, "")

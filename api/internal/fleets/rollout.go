@@ -207,6 +207,9 @@ func rolloutJSON(r *fsmpb.Rollout) wire.Rollout {
 	for _, step := range r.GetSteps() {
 		j := wire.RolloutStep{Proxies: step.GetProxies(), Synced: step.GetSynced(), Rejected: step.GetRejected(), Gates: []wire.Gate{}}
 		j.Selector, j.Approval = step.GetStep().GetSelector(), step.GetStep().GetApproval()
+		if bake := step.GetStep().GetBakeMs(); bake > 0 {
+			j.Bake = rest.FormatMillis(bake)
+		}
 		for _, g := range step.GetGates() {
 			j.Gates = append(j.Gates, wire.Gate{Name: g.GetName(), Result: capitalised(g.GetResult()), Detail: g.GetDetail()})
 		}

@@ -140,7 +140,7 @@ func (f *agentFleet) apply(documents string) {
 	path := filepath.Join(f.t.TempDir(), "documents.yaml")
 	f.check(os.WriteFile(path, []byte(documents), 0o600))
 	testkit.Eventually(f.t, "the change is applied", func() error {
-		_, err := f.try("apply", "--fleet", "edge", "-f", path)
+		_, err := f.try("apply", "--fleet", "edge", "-f", path, "--wait=false")
 		return err
 	})
 }

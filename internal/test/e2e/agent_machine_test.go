@@ -129,7 +129,7 @@ func (m *shopMachine) ecpctl(stdin string, args ...string) string {
 
 func (m *shopMachine) apply(documents string, flags ...string) {
 	m.t.Helper()
-	m.ecpctl(documents, append([]string{"apply", "--fleet", "edge", "-f", "-"}, flags...)...)
+	m.ecpctl(documents, append([]string{"apply", "--fleet", "edge", "-f", "-", "--wait=false"}, flags...)...)
 }
 
 func (m *shopMachine) awaitRollout(state string) (r wire.Rollout) {

@@ -12,7 +12,7 @@ import (
 )
 
 // TestFailedRolloutWithEndpoints changes a listener and its endpoints together, both wrongly. Traffic
-// recovers with the printed command, or without one if the apply is atomic.
+// recovers with the printed command, or without one if the apply has watched its rollout.
 func TestFailedRolloutWithEndpoints(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, "")
@@ -28,9 +28,14 @@ func TestFailedRolloutWithEndpoints(t *testing.T) {
 	// Envoy rejects a filter chain that does not end with a terminal filter.
 	bad := strings.Replace(fleetYAML(t, port, dead), "router.v3.Router", "cors.v3.Cors", 1)
 	hint := regexp.MustCompile(`to roll back: ecpctl (.*)`)
-	command := hint.FindStringSubmatch(c.ecpctl(4, bad, "apply", "-f", "-", "--fleet", "edge", "--wait"))
-	if out := c.ecpctl(0, "", "rollout", "undo", "--fleet", "edge"); command == nil || !strings.Contains(out, command[0]) {
-		t.Fatalf("apply printed %q, and undo:\n%s", command, out)
+	c.ecpctl(0, bad, "apply", "-f", "-", "--fleet", "edge", "--wait=false")
+	testkit.Until(t, "the rollback", func() bool {
+		return strings.Contains(c.ecpctl(0, "", "rollout", "list", "--fleet", "edge"), "Degraded")
+	})
+	undone := c.ecpctl(0, "", "rollout", "undo", "--fleet", "edge")
+	command := hint.FindStringSubmatch(undone)
+	if command == nil {
+		t.Fatalf("undo printed no command:\n%s", undone)
 	}
 	testkit.Eventually(t, "requests fail", func() error {
 		if status, _, err := request(port, "/"); status != http.StatusServiceUnavailable {

@@ -24,7 +24,7 @@ func TestABusyPortBlocksNoOtherSite(t *testing.T) {
 		t.Helper()
 		c.ecpctl(0, "", append([]string{
 			"expose", host, upstream, "--secret", "sites", "--fleet", "edge", "--bind", "127.0.0.1",
-			"--http-port", strconv.Itoa(ports[0]), "--https-port", strconv.Itoa(ports[1]),
+			"--http-port", strconv.Itoa(ports[0]), "--https-port", strconv.Itoa(ports[1]), "--wait=false",
 		}, flags...)...)
 	}
 	expose("a.sites.test")

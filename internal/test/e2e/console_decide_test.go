@@ -226,7 +226,7 @@ func TestConsoleHistory(t *testing.T) {
 	c.startEnvoy(bootstrap.Options{Proxy: "edge-1", Fleet: "edge", MetricsInterval: time.Second})
 	b := openConsole(t, c.nodes[0].URL()+"/#/default/fleets/edge/history")
 	b.shows("tbody", "open the shop.* Stable")
-	c.ecpctl(0, fmt.Sprintf(rejectedListener, ports[1]), "apply", "-f", "-", "--fleet", "edge", "-m", "try a filter")
+	c.ecpctl(0, fmt.Sprintf(rejectedListener, ports[1]), "apply", "-f", "-", "--fleet", "edge", "--wait=false", "-m", "try a filter")
 	b.shows("tbody", "try a filter.* Rejected undone by revision 3")
 	for i := 4; i <= 11; i++ {
 		exposeOverHTTP(c, ports[0], fmt.Sprintf("site-%d.example.com", i), backend, "-m", fmt.Sprint("add site ", i))

@@ -148,7 +148,7 @@ func TestConsoleOverview(t *testing.T) {
 		"payments": `{"steps": [{"percent": 100}], "on_failure": "hold"}`,
 	} {
 		put(t, c.urls[0]+"/api/v1/tenants/default/fleets/"+fleet, `{"settings": {"strategy": `+strategy+`}}`)
-		c.ecpctl(0, fmt.Sprintf(namedCluster, "new"), "apply", "-f", "-", "--fleet", fleet)
+		c.ecpctl(0, fmt.Sprintf(namedCluster, "new"), "apply", "-f", "-", "--fleet", fleet, "--wait=false")
 	}
 	b.shows(".totals", "^Total 296 Synced 272 Pending 3 Rejected 5 Disconnected 16$")
 	b.shows(".groups tbody", "^edge revision 2 .* 180 180 0 0 0 33% internal revision 1 48 32 0 0 16 100% "+

@@ -53,7 +53,7 @@ func TestConsoleRollout(t *testing.T) {
 func (p *rolloutPage) change(strategy, name string) {
 	put(p.t, p.fleet, `{"settings": {"strategy": `+strategy+`}}`)
 	cluster := `{"@type": type.googleapis.com/envoy.config.cluster.v3.Cluster, name: ` + strconv.Quote(name+markup) + `}`
-	p.cluster.ecpctl(0, cluster, "apply", "-f", "-", "--fleet", "edge")
+	p.cluster.ecpctl(0, cluster, "apply", "-f", "-", "--fleet", "edge", "--wait=false")
 }
 
 func (p *rolloutPage) rollout() (r wire.Rollout) {
@@ -136,7 +136,7 @@ func (p *rolloutPage) showFinding() {
 // refuseUndo does not undo revision 4, which is a rollback.
 func (p *rolloutPage) refuseUndo() {
 	put(p.t, p.fleet, `{"settings": {"strategy": {"steps": [{"percent": 100}], "bake": "1ms"}}}`)
-	p.cluster.ecpctl(0, "", "rollback", "--fleet", "edge", "--to", "1")
+	p.cluster.ecpctl(0, "", "rollback", "--fleet", "edge", "--to", "1", "--wait=false")
 	p.sees("Revision 4")
 	p.press("Undo")
 	p.sees("has already rolled the fleet back to revision 1")

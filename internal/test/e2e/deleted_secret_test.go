@@ -54,7 +54,7 @@ func TestADeletedSecretBlocksNoOtherSite(t *testing.T) {
 				t.Helper()
 				c.ecpctl(0, "", append([]string{
 					"expose", host, launch.Loopback(upstreams[upstream]), "--secret", secret, "--fleet", "edge", "--bind", "127.0.0.1",
-					"--http-port", strconv.Itoa(ports[0]), "--https-port", strconv.Itoa(ports[1]),
+					"--http-port", strconv.Itoa(ports[0]), "--https-port", strconv.Itoa(ports[1]), "--wait=false",
 				}, flags...)...)
 			}
 			change := func(host, upstream string, flags ...string) {

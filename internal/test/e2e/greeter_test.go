@@ -85,7 +85,7 @@ func TestGRPCApplications(t *testing.T) {
 	c.nodes[0].Kill()
 	nodes.turn()
 	for fleet := range applications {
-		c.ecpctl(0, route, "apply", "-f", "-", "--fleet", fleet)
+		c.ecpctl(0, route, "apply", "-f", "-", "--fleet", fleet, "--wait=false")
 	}
 	answers(one)
 }

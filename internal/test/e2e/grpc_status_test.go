@@ -252,7 +252,7 @@ func TestStatusFollowsAGRPCTarget(t *testing.T) {
 	m.ecpctl(0, "", "endpoints", "put", "a", m.backend)
 	expect("")
 
-	m.ecpctl(0, "", "resources", "delete", "--fleet", "mesh", "cluster", "a", "--force")
+	m.ecpctl(0, "", "resources", "delete", "--fleet", "mesh", "cluster", "a", "--force", "--wait=false")
 	expect(`cluster "a", which does not exist`)
 
 	if err := m.application.Close(); err != nil {

@@ -284,7 +284,7 @@ func TestDiscoveredManagers(t *testing.T) {
 
 func (m *managersTest) apply(code int, settings string, flags ...string) {
 	m.t.Helper()
-	m.ecpctl(code, m.documents(settings), append([]string{"apply", "-f", "-", "--fleet", m.name}, flags...)...)
+	m.ecpctl(code, m.documents(settings), append([]string{"apply", "-f", "-", "--fleet", m.name, "--wait=false"}, flags...)...)
 }
 
 func (m *managersTest) awaitSync(want string) {

@@ -87,7 +87,7 @@ func (f *visitedFleet) expose(label string, flags ...string) {
 	f.t.Helper()
 	f.ecpctl(0, "", append([]string{
 		"expose", f.host(label), f.backend, "--fleet", f.name, "--strategy", "now", "--bind", "127.0.0.1",
-		"--http-port", strconv.Itoa(f.ports[0]), "--https-port", strconv.Itoa(f.ports[1]),
+		"--http-port", strconv.Itoa(f.ports[0]), "--https-port", strconv.Itoa(f.ports[1]), "--wait=false",
 	}, flags...)...)
 }
 

@@ -122,7 +122,7 @@ func TestEveryKindOfSecretIsWaitedFor(t *testing.T) {
 		for _, kind := range kinds {
 			next := "next-" + kind + "-" + fleet
 			site = strings.Replace(site, "{name: "+kind+",", "{name: "+next+",", 1)
-			c.ecpctl(0, site, "apply", "-f", "-", "--fleet", fleet)
+			c.ecpctl(0, site, "apply", "-f", "-", "--fleet", fleet, "--wait=false")
 			c.says(fmt.Sprintf("waits for secret %q", next), "rollout", "status", "--fleet", fleet)
 			time.Sleep(200 * time.Millisecond) // some requests meanwhile
 			put(kind, next)
@@ -164,7 +164,7 @@ func TestRolloutGoesOnWhenTheProxyAnswers(t *testing.T) {
 	if err := envoy.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	c.ecpctl(0, "'@type': type.googleapis.com/envoy.config.cluster.v3.Cluster\nname: second\ntype: STATIC\n", "apply", "-f", "-", "--fleet", "edge")
+	c.ecpctl(0, "'@type': type.googleapis.com/envoy.config.cluster.v3.Cluster\nname: second\ntype: STATIC\n", "apply", "-f", "-", "--fleet", "edge", "--wait=false")
 	testkit.Eventually(t, "the rollout has paused", is("Paused"))
 	if err := envoy.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)

@@ -23,7 +23,7 @@ func TestWhatCountsAsARestart(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 2, "")
 	listener, upstream := freePorts(t, 1)[0], startUpstream(t, "web")
-	apply := func(change string) { c.ecpctl(0, change, "apply", "-f", "-", "--fleet", "edge") }
+	apply := func(change string) { c.ecpctl(0, change, "apply", "-f", "-", "--fleet", "edge", "--wait=false") }
 	api, err := client.New(client.Options{Servers: c.urls})
 	if err != nil {
 		t.Fatal(err)

@@ -119,7 +119,7 @@ func (c *cluster) awaitSpread(fleet string) {
 func (f *edgeFleet) change() {
 	f.changes++
 	text := "'@type': type.googleapis.com/envoy.config.cluster.v3.Cluster\nname: other\ntype: STATIC\nconnect_timeout: %ds\n"
-	f.ecpctl(0, fmt.Sprintf(text, f.changes), "apply", "-f", "-", "--fleet", "edge")
+	f.ecpctl(0, fmt.Sprintf(text, f.changes), "apply", "-f", "-", "--fleet", "edge", "--wait=false")
 }
 
 func (f *edgeFleet) down() (n int) {
@@ -173,7 +173,7 @@ func TestCrashingChangeStopsAtTheCanaries(t *testing.T) {
 			f.startProxies(c.binaries)
 			f.converged(len(c.binaries))
 			bad := fmt.Sprintf(crashing, freePorts(t, 1)[0], c.file, c.text)
-			f.ecpctl(0, bad, "apply", "-f", "-", "--fleet", "edge")
+			f.ecpctl(0, bad, "apply", "-f", "-", "--fleet", "edge", "--wait=false")
 			if strings.Contains(name, "leader change") {
 				testkit.Eventually(t, "the canary is known to be down", func() error {
 					if fleet, err := f.api.GetFleet(t.Context(), "edge"); err != nil || fleet.Connected == len(c.binaries) {

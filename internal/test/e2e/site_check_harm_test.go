@@ -26,7 +26,7 @@ func TestSiteCheckDoesNoHarm(t *testing.T) {
 	t.Cleanup(old.Close)
 	s := &visitedSite{startCluster(t, 1, ""), freePorts(t, 1)[0], old.Listener.Addr().String()}
 	expose := func(host string, args ...string) {
-		s.ecpctl(0, "", slices.Concat([]string{"expose", host}, args, []string{"--no-tls", "--no-probe"})...)
+		s.ecpctl(0, "", slices.Concat([]string{"expose", host}, args, []string{"--no-tls", "--no-probe", "--wait=false"})...)
 	}
 	create := []string{s.backend, "--bind", "127.0.0.1", "--http-port", strconv.Itoa(s.port)}
 	s.ecpctl(0, "", "create", "fleet", "edge")

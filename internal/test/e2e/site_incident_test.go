@@ -150,7 +150,7 @@ func TestOutagesThatProbesMiss(t *testing.T) {
 	_, _, _ = do(req)
 	testkit.Until(t, "the sites have worked", func() bool { return rounds.Load() > 35 })
 
-	o.ecpctl(0, "", "resources", "delete", "cluster", "deleted", "--fleet", "edge", "--force", "--strategy", "now")
+	o.ecpctl(0, "", "resources", "delete", "cluster", "deleted", "--fleet", "edge", "--force", "--wait=false", "--strategy", "now")
 	databaseDown.Store(true)
 	mortal.Close()
 	want := map[string]string{

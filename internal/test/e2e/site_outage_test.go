@@ -32,7 +32,7 @@ type outages struct {
 func (o outages) expose(name string, args ...string) {
 	o.t.Helper()
 	o.ecpctl(0, "", append([]string{
-		"expose", name + ".test", "--no-tls", "--fleet", "edge", "--bind", "127.0.0.1", "--http-port", strconv.Itoa(o.port),
+		"expose", name + ".test", "--no-tls", "--fleet", "edge", "--bind", "127.0.0.1", "--http-port", strconv.Itoa(o.port), "--wait=false",
 	}, args...)...)
 }
 

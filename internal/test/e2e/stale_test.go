@@ -45,7 +45,7 @@ func TestOneNodeIsLeft(t *testing.T) {
 	c.kill(alone)
 	for i, fleet := range fleets {
 		changed := strings.ReplaceAll(fleetYAML(t, ports[i], after), "timeout: 15s", "timeout: 16s")
-		c.ecpctl(0, changed, "apply", "-f", "-", "--fleet", fleet)
+		c.ecpctl(0, changed, "apply", "-f", "-", "--fleet", fleet, "--wait=false")
 	}
 	testkit.Eventually(t, "the Envoys have the change", func() error { return c.route(ports[:2], "after") })
 	c.kill((alone+1)%3, (alone+2)%3)

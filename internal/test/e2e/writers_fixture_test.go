@@ -131,10 +131,10 @@ func (f *sharedFleet) killLeader() {
 // printedRevision matches the revision that ecpctl prints for a write.
 var printedRevision = regexp.MustCompile(`revision (\d+)`)
 
-// write runs an ecpctl command that changes the fleet, and returns its revision.
+// write runs an ecpctl command that changes the fleet, and returns its revision before the rollout ends.
 func (f *sharedFleet) write(args ...string) uint64 {
 	f.t.Helper()
-	return f.parseRevision(f.run(append(args, "--no-probe")...))
+	return f.parseRevision(f.run(append(args, "--no-probe", "--wait=false")...))
 }
 
 // parseRevision returns the revision in the output of a write.
@@ -154,7 +154,7 @@ func (f *sharedFleet) parseRevision(out string) uint64 {
 // deliver is like write, but waits until the change has reached all proxies.
 func (f *sharedFleet) deliver(args ...string) uint64 {
 	f.t.Helper()
-	return f.write(append(args, "--wait="+testkit.Patience.String())...)
+	return f.parseRevision(f.run(append(args, "--no-probe", "--wait="+testkit.Patience.String())...))
 }
 
 func (f *sharedFleet) status(revision uint64) *wire.FleetStatus {
@@ -302,7 +302,7 @@ func (f *sharedFleet) keepChangingOtherSite(interval time.Duration) {
 	n := 0
 	f.repeat(interval, func(ctx context.Context) {
 		n++
-		change := f.command(ctx, "expose", "other.localhost", "--header", fmt.Sprint("X-Write: ", n), "--no-probe")
+		change := f.command(ctx, "expose", "other.localhost", "--header", fmt.Sprint("X-Write: ", n), "--no-probe", "--wait=false")
 		if out, err := change.CombinedOutput(); err != nil && ctx.Err() == nil {
 			f.t.Errorf("an unrelated change of a site: %v\n%s", err, out)
 		}

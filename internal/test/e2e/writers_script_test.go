@@ -150,7 +150,7 @@ func TestDeployScriptOfRESTGuide(t *testing.T) {
 	run("a repeated change that is reverted", func(f *edgeFleet) {
 		first := f.addCluster("reverted", "")
 		f.addCluster("neighbour", "") // the repeated write returns this revision
-		revert := func() { f.ecpctl(0, "", "revert", fmt.Sprint(first), "--fleet", "edge") }
+		revert := func() { f.ecpctl(0, "", "revert", fmt.Sprint(first), "--fleet", "edge", "--wait=false") }
 		f.runDeployScript(scriptRun{change: adding("reverted"), meanwhile: revert, code: 1, output: `"name":"reverted"`})
 	})
 	run("a restore that reuses the revision", func(f *edgeFleet) {

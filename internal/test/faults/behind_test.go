@@ -159,7 +159,7 @@ func (f *fleet) change(i int, args ...string) string {
 		f.changes++
 		cmd := exec.CommandContext(f.t.Context(), filepath.Join(os.Getenv(binEnv), "ecpctl"), append([]string{
 			"--server", f.url(i), "expose", "localhost", "127.0.0.1:1", "--no-tls", "--http-port", "10000",
-			"--fleet", "edge", "--allow", f.allowed() + "/24",
+			"--fleet", "edge", "--allow", f.allowed() + "/24", "--wait=false",
 		}, args...)...)
 		out, err := cmd.CombinedOutput()
 		if err == nil {

@@ -297,7 +297,7 @@ if [ "$level" -ge 14 ]; then
   within 60 "the proxies of fragile are connected" connected default 6
   sample "$third" | apply fragile --wait=healthy
   kill -STOP "${envoys[-1]}"
-  sample "$third" 's/timeout: 15s/timeout: 5s/' | apply fragile -m "loses its canary"
+  sample "$third" 's/timeout: 15s/timeout: 5s/' | apply fragile -m "loses its canary" --wait=0s
   kill -KILL "${envoys[-1]}"
   unset 'envoys[-1]'
   spread() { ecpctl rollout status --fleet fragile -o json | jq -e '.spread and .lost == ["fragile-0"]' >"$work/spread"; }

@@ -70,15 +70,15 @@ asks before it writes anything. Without a terminal, it only prints a notice, whi
 that is down, and then exits with code 4. --no-probe skips the probe.
 
 The revision is rolled out to a few proxies first, and to the rest if it succeeds there; see
-"ecpctl rollout". With --wait, the command waits until all connected proxies have the revision. If a
-proxy rejects it (NACK), the command fails immediately with Envoy's error message. The wait also
-times out, with code 3, if the proxies lack a deleted secret that a site in the files needs.
+"ecpctl rollout". The command watches the rollout for up to 10 seconds. If a proxy rejects the
+revision (NACK), it exits with code 4 and Envoy's error message. After a pause, a bake time or the
+10 seconds, it says what is pending, and succeeds. With --wait, it succeeds only once all connected
+proxies have the revision, and any deleted secret that a site in the files needs.
 
-If the revision is rolled back, the endpoints and secrets that were applied with it stay in effect,
-and the command lists them. With --atomic, the command reverts them too, except for those that it
-created and those that someone has changed in the meantime. It also waits for the site check, if
-that can roll the revision back; such a rollback reverts endpoints, but no secrets.
-Nothing is reverted if the rollout only pauses or the wait times out.`,
+If the revision is rolled back meanwhile, the command reverts the endpoints in the files, unless they
+are new or someone has changed them since. --atomic also reverts the secrets, and waits for the site
+check if that can roll the revision back; such a rollback reverts no secrets. The command lists the
+endpoints and secrets that stay in effect.`,
 		Example: `  ecpctl apply -f edge/ --fleet edge -m "new route" --wait
   ecpctl apply -f edge/ --fleet edge --prune --dry-run
   ecpctl apply -R -f k8s/ --fleet store --gateway infra/public
@@ -92,7 +92,7 @@ Nothing is reverted if the rollout only pauses or the wait times out.`,
 	addInputFlags(cmd, f)
 	flags.BoolVar(&f.prune, "prune", false, "delete the fleet's resources that are not in the files, and its documents too if the files have any")
 	flags.BoolVar(&f.Strict, "strict", false, "treat warnings as errors and write nothing")
-	flags.BoolVar(&f.atomic, "atomic", false, "like --wait, but also revert endpoints and secrets if the revision is rolled back")
+	flags.BoolVar(&f.atomic, "atomic", false, "like --wait, but also revert secrets if the revision is rolled back")
 	RunApply(env, cmd, f)
 	return cmd
 }
@@ -137,7 +137,7 @@ func Submit(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *Pl
 	return err
 }
 
-// ApplyPlan writes a plan and waits for its rollout if requested. It records the results in done.
+// ApplyPlan writes a plan and follows its rollout. It records the results in done.
 func ApplyPlan(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *Plan, done *Result) error {
 	tried, err := preflight(ctx, env, c, f, p)
 	if err != nil {
@@ -163,9 +163,6 @@ func ApplyPlan(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p 
 	}
 	noteSparedSites(ctx, env, c, f, p)
 	env.Warn(p.splits(done.Endpoints, done.Change))
-	if !f.Wait.On {
-		return nil
-	}
 	done.Status, err = AwaitChange(ctx, env, c, f, done.Change, p.scope(), repeatPlan(env, c, f, p))
 	if err != nil && (p.hasLive() || RolledBackTo(err) > 0) {
 		cleanUp(ctx, env, c, f, done, err)

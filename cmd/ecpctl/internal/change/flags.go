@@ -67,6 +67,9 @@ func (f *Flags) check() error {
 	return nil
 }
 
+// FollowsRollout reports whether the command watches or awaits the rollout of its revision.
+func (f *Flags) FollowsRollout() bool { return !f.DryRun && (f.Wait.On || !f.Wait.Off) }
+
 // HasChangeSet reports whether the plan has a change set.
 func (f *Flags) HasChangeSet(p *Plan) bool {
 	return len(p.Staged) > 0 || p.ChangesDocuments() || f.prune

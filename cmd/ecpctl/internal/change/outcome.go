@@ -58,13 +58,18 @@ func failIfWithdrawn(ctx context.Context, c *client.Client, fleet string, revisi
 	if !isWithdrawn(status) {
 		return status, nil
 	}
-	undone := status.Undone
+	return status, errWithdrawn(status)
+}
+
+// errWithdrawn returns the error for a revision that was undone before it reached all proxies.
+func errWithdrawn(status *wire.FleetStatus) error {
+	undone, revision := status.Undone, status.Revision
 	reason := undone.Reason
 	if undone.Proxy != "" {
 		reason = fmt.Sprintf("the rollout failed on proxy %s: %s", undone.Proxy, reason)
 	}
-	err = fmt.Errorf("revision %d has reverted revision %d before it reached all proxies: %s", undone.Revision, revision, cli.Clean(reason))
-	return status, &cli.ExitError{
+	err := fmt.Errorf("revision %d has reverted revision %d before it reached all proxies: %s", undone.Revision, revision, cli.Clean(reason))
+	return &cli.ExitError{
 		Code: cli.ExitRejected, Err: err, RolledBackTo: revision - 1, BrokeSite: undone.Cause == wire.CauseTraffic,
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // Rolling back a revision does not touch the endpoints and secrets that were applied with it. This
-// file finds them, so that commands can list them and "apply --atomic" can revert them.
+// file finds them, so that commands can list them and a failed apply can revert them.
 
 // Types of the resources that are not part of a revision.
 const (
@@ -157,8 +157,8 @@ func reportLeftovers(ctx context.Context, env *cli.Env, c *client.Client, fleet 
 	return found
 }
 
-// cleanUp handles an apply whose wait has failed with cause. With --atomic, it reverts the apply's
-// endpoints and secrets if the revision was rolled back. It lists those that stay live.
+// cleanUp handles an apply whose wait has failed with cause. If the revision was rolled back, it
+// reverts the apply's endpoints, and with --atomic its secrets. It lists those that stay live.
 //
 // The writes of an earlier apply count too if its revision was rolled back. That covers the rerun of
 // an interrupted job, which finds everything unchanged and only waits.
@@ -182,11 +182,15 @@ func cleanUp(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, done
 		done.Leftovers, err = findLeftovers(lookup, c, undone, own)
 	}
 	for i, l := range done.Leftovers {
-		if _, inFiles := own[leftoverKey{l.Type, l.Name}]; !f.atomic || !inFiles || l.RollbackTo == 0 {
+		_, inFiles := own[leftoverKey{l.Type, l.Name}]
+		isRevertible := inFiles && l.RollbackTo > 0
+		if !isRevertible || l.Type == kindSecret && !f.atomic {
 			continue
 		}
 		if restored == 0 {
-			env.Note("--atomic reverted nothing, because revision %d has not been rolled back", done.Change.Revision)
+			if f.atomic {
+				env.Note("--atomic reverted nothing, because revision %d has not been rolled back", done.Change.Revision)
+			}
 			break
 		}
 		// Visitors can influence the site check, so it must not bring back a revoked credential or CA.

@@ -42,8 +42,7 @@ func RunChangeSet(env *cli.Env, cmd *cobra.Command, fill func(set *wire.ChangeSe
 	})
 }
 
-// Revise makes a revision and waits for it if --wait is set. With --dry-run it
-// shows what would change.
+// Revise makes a revision and follows its rollout. With --dry-run it shows what would change.
 func Revise(
 	ctx context.Context, env *cli.Env, c *client.Client, f *Flags, change func(client.ChangeOptions) (*wire.Changed, error),
 ) error {
@@ -64,9 +63,7 @@ func Revise(
 		}
 	}
 	SayRestoredCertificates(env, changed)
-	if f.Wait.On && !f.DryRun {
-		done.Status, err = AwaitChange(ctx, env, c, f, changed, nil, nil)
-	}
+	done.Status, err = AwaitChange(ctx, env, c, f, changed, nil, nil)
 	if f.RollbackTo > 0 && ctx.Err() == nil {
 		done.Leftovers = ReportLeftovers(ctx, env, c, f.Fleet, f.RollbackTo)
 	}

@@ -18,11 +18,18 @@ import (
 // Repeat makes a dry run of a command that has already been applied.
 type Repeat func(context.Context) (*wire.Changed, error)
 
-// AwaitChange is like [await], but a wait for the site check also fails if the change was reverted
-// meanwhile. own and repeat may be nil.
+// AwaitChange follows the rollout of a write, as --wait asks. Without that flag, it watches a new revision
+// briefly, and returns no status. A wait for the site check also fails if the change was reverted meanwhile.
+// own and repeat may be nil.
 func AwaitChange(
 	ctx context.Context, env *cli.Env, c *client.Client, f *Flags, changed *wire.Changed, own Scope, repeat Repeat,
 ) (*wire.FleetStatus, error) {
+	switch isNew := len(changed.Changed)+len(changed.Documents) > 0; {
+	case !f.FollowsRollout(), !f.Wait.On && !isNew:
+		return nil, nil
+	case !f.Wait.On:
+		return nil, watchChange(ctx, env, c, f.Fleet, changed.Revision)
+	}
 	status, err := await(ctx, env, c, f.Fleet, changed, f.Wait, own)
 	lingers := f.Wait.Goal == WaitHealthy || f.Wait.Goal == waitChecked
 	if err != nil || !lingers {

@@ -14,6 +14,8 @@ import (
 // Wait is the value of --wait[=TIME].
 type Wait struct {
 	On bool
+	// Off means that the flag declines to wait. Without the flag, neither On nor Off is set.
+	Off bool
 	// Goal is the word that was given in place of a time, if any.
 	Goal string
 	// Limit is the timeout, or 0 for none.
@@ -55,12 +57,14 @@ func (w *Wait) Set(text string) error {
 	switch on, err := strconv.ParseBool(text); {
 	case err == nil && w.boolean, text == "false":
 		w.On, w.Goal, w.Limit = on, "", 0
+		w.Off = !w.On
 		return nil
 	case text == "true":
 		text = w.bare
 	}
 	if slices.Contains(w.goals, text) {
 		w.On, w.Goal, w.Limit = true, text, 0
+		w.Off = false
 		return nil
 	}
 	limit, err := ParseDuration(text)
@@ -73,6 +77,7 @@ func (w *Wait) Set(text string) error {
 		return errors.New("must not be negative")
 	}
 	w.On, w.Goal, w.Limit = limit > 0, "", limit
+	w.Off = !w.On
 	return nil
 }
 

@@ -85,7 +85,7 @@ func (e *exposure) awaitCertificate(ctx context.Context, name string) (*wire.Man
 }
 
 // releaseCertificate stops renewing a certificate that the site no longer uses. The node could do
-// that too, but with --wait it must follow the rollout, which may restore the site.
+// that too, but it must follow the rollout, which may restore the site.
 func (e *exposure) releaseCertificate(ctx context.Context) error {
 	if isPortSite(e.Host) {
 		return nil

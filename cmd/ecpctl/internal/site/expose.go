@@ -149,7 +149,7 @@ func (e *exposure) run(ctx context.Context) error {
 		e.NoteUnknownFleet(ctx, e.c, e.Fleet)
 		noteSimilarSite(ctx, e.Env, e.c, e.Fleet, e.Host)
 	}
-	if e.f.Wait.On && done.Change != nil {
+	if done.Change != nil {
 		own := change.Scope{}
 		own.AddSite(e.Host, done.Spec)
 		if e.status, err = change.AwaitChange(ctx, e.Env, e.c, &e.f.Flags, done.Change, own, e.repeat); err != nil {

@@ -82,8 +82,8 @@ func (r *setRun) discover(ctx context.Context) {
 func (r *setRun) send(ctx context.Context, set wire.SiteSet, o client.ChangeOptions) (*wire.SitesChanged, error) {
 	o.Create = true
 	o.Force = o.Force || r.f.Force
-	// With --wait, releaseCertificates follows the rollout, which may restore a site.
-	options := client.SiteSetOptions{SiteOptions: client.SiteOptions{ChangeOptions: o, KeepCertificate: r.f.Wait.On}, Prune: r.f.prune}
+	keep := r.f.FollowsRollout() // releaseCertificates runs after the rollout, which may restore a site
+	options := client.SiteSetOptions{SiteOptions: client.SiteOptions{ChangeOptions: o, KeepCertificate: keep}, Prune: r.f.prune}
 	request := r.c.PutSites
 	if r.f.diff {
 		request = r.c.DiffSites
@@ -144,7 +144,7 @@ func changesSites(done *wire.SitesChanged) bool {
 	return slices.ContainsFunc(done.Sites, func(o wire.SiteOutcome) bool { return o.Op != "" })
 }
 
-// write applies the file, and waits if requested.
+// write applies the file, and follows its rollout.
 func (r *setRun) write(ctx context.Context) error {
 	if err := r.preflight(ctx); err != nil {
 		return err
@@ -160,7 +160,7 @@ func (r *setRun) write(ctx context.Context) error {
 	r.record(done)
 	r.sayApplied()
 	r.sayAdvice(done)
-	if !r.f.Wait.On {
+	if !r.f.FollowsRollout() {
 		return nil
 	}
 	own := change.Scope{}
@@ -171,7 +171,7 @@ func (r *setRun) write(ctx context.Context) error {
 		r.noteLeftovers(ctx, err)
 		return err
 	}
-	if err := r.releaseCertificates(ctx); err != nil {
+	if err := r.releaseCertificates(ctx); err != nil || !r.f.Wait.On {
 		return err
 	}
 	return r.awaitCertificates(ctx)
