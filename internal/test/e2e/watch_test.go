@@ -37,7 +37,7 @@ func TestWriteWatchesItsRollout(t *testing.T) {
 	outputHas(t, apply(0, withTimeout("2s")), "revision 4: 1 connected proxy, all synced")
 	c.awaitSpread("edge")
 
-	const baking = `{"steps": [{"percent": 100, "bake": "1h"}]}`
+	const baking = `{"steps": [{"proxies": 1, "bake": "1h"}, {"percent": 100}]}`
 	put(t, c.urls[0]+"/api/v1/tenants/default/fleets/edge", `{"settings": {"strategy": `+baking+`}}`)
 	outputHas(t, apply(0, withTimeout("3s")), "revision 5: 1 of 1 connected proxy synced; step 1 of 1 bakes for 1h")
 
