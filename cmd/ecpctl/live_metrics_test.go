@@ -11,6 +11,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/internal/agent/agentapi"
+	"github.com/org/envoy-control-plane/internal/pki"
 )
 
 func TestBootstrapLiveMetrics(t *testing.T) {
@@ -32,6 +33,11 @@ func TestBootstrapLiveMetrics(t *testing.T) {
 	run(plain.out, "--metrics-interval", "5s").complains("not stored")
 	run("admin: {}", "--metrics-interval", "5s").omits(agentapi.LiveMetricsOnlyKey)
 	run("admin: {}", "--live-metrics", "--metrics-interval", "0").exits(cli.ExitUsage)
+	run("admin: {}").prints(plain.out)
+	run("admin: {}", "--live-metrics=false").omits("stats_sinks")
+	run("admin: {}", "--metrics-interval", "0").omits("stats_sinks")
+	stored := run("admin: {}", "--metrics-interval", "5s")
+	run(stored.out).prints(stored.out)
 	live(sink).prints("theirs", "HISTOGRAM").omits("stats_flush_interval")
 	live(sink+"\nstats_flush_on_admin: true", "--metrics-interval", "2s").prints("theirs", "stats_flush_interval: 2s").omits("on_admin")
 	live("statsFlushInterval: 60s").prints("stats_flush_interval: 60s").complains("too rarely")
@@ -48,6 +54,27 @@ func TestBootstrapLiveMetrics(t *testing.T) {
 		matcher("exclusion_list: {patterns: [{" + pattern + "}]}").prints("shop").complains("no automatic rollback")
 	}
 	matcher("exclusion_list: {patterns: [{safe_regex: {regex: '(sds|cluster).*'}}]}").withholds("hint")
+}
+
+func TestOnlyNewBootstrapsGetLiveMetrics(t *testing.T) {
+	t.Parallel()
+	ca, out := t.TempDir(), t.TempDir()
+	if err := pki.Init(ca, pki.DefaultTrustDomain); err != nil {
+		t.Fatal(err)
+	}
+	run := func(flags ...string) *result {
+		args := []string{"bootstrap", "edge-1", "--fleet", "edge", "--xds", "127.0.0.1:1"}
+		return ecpctl(t, deadServer(t), "", append(args, flags...)...).exits(cli.ExitDone)
+	}
+	run().prints("stats_flush_interval: 10s", agentapi.LiveMetricsOnlyKey+": true")
+	run("--grpc").omits(agentapi.LiveMetricsOnlyKey)
+
+	run("--pki", ca, "--out", out, "--live-metrics=false")
+	run("--pki", ca, "--out", out)
+	renewed, err := os.ReadFile(filepath.Join(out, "bootstrap.yaml"))
+	if err != nil || strings.Contains(string(renewed), "stats_sinks") {
+		t.Errorf("the renewal has turned the metrics on (%v):\n%s", err, renewed)
+	}
 }
 
 func TestImportLiveMetrics(t *testing.T) {
@@ -79,10 +106,10 @@ func TestImportLiveMetrics(t *testing.T) {
 	prefixes := func() []string { return regexp.MustCompile(`stat_prefix: api_v1_\w+`).FindAllString(stored().out, -1) }
 
 	first := fmt.Sprintf(file, "", "web")
-	run(first, "--fail-on-notice").exits(cli.ExitDone).complains("pass --live-metrics")
+	run(first, "--fail-on-notice", "--live-metrics=false").exits(cli.ExitDone)
 	stored().omits("api_v1").omits("request-log")
 
-	run(first, "--live-metrics").exits(cli.ExitDone).complains(`listener "db" has a TCP proxy`, "also need a bootstrap")
+	run(first, "--fail-on-notice").exits(cli.ExitDone).complains(`listener "db" has a TCP proxy`)
 	stored().prints("name: named", "stat_prefix: counted", "name: api_v1_", "HttpGrpcAccessLogConfig")
 	before := prefixes()
 	if len(before) != 2 || before[0] == before[1] {

@@ -570,11 +570,11 @@ func TestAccess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(path, append(before, "stats_flush_interval: 7s\n"...), 0o600); err != nil {
+	if err := os.WriteFile(path, append(before, "header_prefix: x-edge\n"...), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	asRoot("bootstrap", "edge-1", "--fleet", "edge", "--pki", dir, "--out", out).exits(cli.ExitDone)
-	if after, err := os.ReadFile(path); err != nil || string(after) != string(before)+"stats_flush_interval: 7s\n" {
+	if after, err := os.ReadFile(path); err != nil || string(after) != string(before)+"header_prefix: x-edge\n" {
 		t.Errorf("%v\n%s", err, after)
 	}
 	asRoot("bootstrap", "edge-1", "--fleet", "edge", "--pki", dir, "--out", out, "--grpc").exits(cli.ExitDone).
@@ -604,7 +604,7 @@ func TestBootstrap(t *testing.T) {
 		t.Errorf("node is %+v", got.Node)
 	}
 	r.prints("address: cp-0", "address: cp-1", "DELTA_GRPC")
-	r = ecpctl(t, deadServer(t), "", "bootstrap", "p", "--fleet", "f", "--xds", "cp:1", "--sotw", "-o", "json").exits(cli.ExitDone)
+	r = ecpctl(t, deadServer(t), "", "bootstrap", "p", "--fleet", "f", "--xds", "cp:1", "--sotw", "--live-metrics=false", "-o", "json").exits(cli.ExitDone)
 	decode[map[string]any](r)
 	if strings.Contains(r.out, "stats") {
 		t.Errorf("sends metrics: %s", r.out)

@@ -73,15 +73,22 @@ func merge(ours, self, nodes, own object, detected, sources []string) object {
 	return out
 }
 
+// SendsMetrics reports whether an existing bootstrap, which may be nil, sends metrics to the nodes.
+func SendsMetrics(own map[string]any) bool {
+	return slices.ContainsFunc(rows(snake(own)["stats_sinks"]), isNodesSink)
+}
+
+func isNodesSink(sink object) bool {
+	for _, field := range []string{"typed_config", "grpc_service", "envoy_grpc"} {
+		sink = inside(snake(sink)[field])
+	}
+	return snake(sink)["cluster_name"] == xdscluster.Name
+}
+
 // keepStats restores the flush schedule of own, and its metrics services other than the nodes.
 func keepStats(merged, own object) {
 	ours := metricsSink()
-	others := slices.DeleteFunc(rows(own["stats_sinks"]), func(sink object) bool {
-		for _, field := range []string{"typed_config", "grpc_service", "envoy_grpc"} {
-			sink = inside(snake(sink)[field])
-		}
-		return snake(sink)["cluster_name"] == xdscluster.Name
-	})
+	others := slices.DeleteFunc(rows(own["stats_sinks"]), isNodesSink)
 	merged["stats_sinks"] = slices.Concat([]object{ours}, others)
 	if interval, ok := own["stats_flush_interval"]; ok {
 		merged["stats_flush_interval"] = interval

@@ -102,7 +102,7 @@ func newListener(source *revision.Listener) *listener {
 }
 
 // isSeparate reports whether the listener may serve another application than others with the same
-// domain, which is usually "*". "ecpctl import --live-metrics" sets this mark.
+// domain, which is usually "*". "ecpctl import" sets this mark.
 func (l *listener) isSeparate() bool {
 	return l.Settings.GetMetadata().GetFilterMetadata()["ecp.internal/site-check"].GetFields()["separate"].GetBoolValue()
 }

@@ -66,7 +66,7 @@ func TestCorpus(t *testing.T) {
 		"the Envoy that has read it": {dumpOf(t, byFile), 2},
 		"the Envoy that has got it":  {dumpOf(t, byXDS), 2},
 	} {
-		out := c.ecpctl(0, from.text, "import", "-f", "-", "--fleet", "corpus", "--dry-run")
+		out := c.ecpctl(0, from.text, "import", "-f", "-", "--fleet", "corpus", "--dry-run", "--live-metrics=false")
 		if !strings.Contains(out, "fleet corpus: no difference") || strings.Count(out, "the dump redacts part of it") != from.hidden {
 			t.Errorf("import from %s, %d hidden:\n%s", what, from.hidden, out)
 		}

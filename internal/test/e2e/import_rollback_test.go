@@ -90,7 +90,7 @@ func TestImportedFleetRollsBack(t *testing.T) {
 			other := &visitedSite{cluster: c, port: ports[1-test.broken]}
 			other.keepVisitingSite("*", 2*time.Second, 100*time.Millisecond)
 
-			said := c.ecpctl(0, dumpOf(t, envoy), "import", "-", "--fleet", "edge", "--live-metrics", "--dry-run")
+			said := c.ecpctl(0, dumpOf(t, envoy), "import", "-", "--fleet", "edge", "--dry-run")
 			if !strings.Contains(said, "no difference") {
 				t.Errorf("importing the config dump would change the fleet:\n%s", said)
 			}

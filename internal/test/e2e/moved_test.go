@@ -179,7 +179,7 @@ func TestMovedEnvoys(t *testing.T) {
 				t.Fatal(err)
 			}
 			next := filepath.Join(t.TempDir(), "next.yaml")
-			said := c.ecpctl(0, "", "import", from, "--fleet", fleet, "--bootstrap", next, "--id", fleet)
+			said := c.ecpctl(0, "", "import", from, "--fleet", fleet, "--bootstrap", next, "--id", fleet, "--live-metrics=false")
 			if len(m.then) > 0 {
 				then := strings.Split(fill.Replace(strings.Join(m.then, " ")), " ")
 				if !strings.Contains(said, "ecpctl secrets put") {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
@@ -175,7 +176,9 @@ func TestChartBootstraps(t *testing.T) {
 	for name, at := range map[string]string{
 		"bootstrap.yaml": "envoy-control.envoy-control.svc:18000", "bootstrap-external.yaml": "xds.example.com:18000",
 	} {
-		full, err := bootstrap.Envoy(bootstrap.Options{Proxy: "p", Fleet: "f", XDS: []string{at}})
+		full, err := bootstrap.Envoy(bootstrap.Options{
+			Proxy: "p", Fleet: "f", XDS: []string{at}, MetricsInterval: 10 * time.Second, LiveMetricsOnly: true,
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

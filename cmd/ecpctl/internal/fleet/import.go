@@ -45,10 +45,10 @@ its admin port, stats, tracing and the clusters that they refer to. Stop the old
 start the new one, or hot restart with --restart-epoch 1. To create a bootstrap for another Envoy,
 run "ecpctl bootstrap edge-2 --fleet edge --merge envoy.yaml".
 
-With --live-metrics, a change that breaks an HTTP route is rolled back automatically. Routes get a
-stat_prefix and a name unless they have them, listeners report failed requests, and the bootstrap sends
-metrics, which are not stored. Its own sinks and flush interval stay, but its stats_matcher is changed
-if it hides the statistics of routes. Repeat the flag for later imports and for other bootstraps.`
+So that a change that breaks an HTTP route is rolled back automatically, routes get a stat_prefix and a
+name unless they have them, listeners report failed requests, and the bootstrap sends metrics, which
+are not stored. Its own sinks and flush interval stay, but its stats_matcher is changed if it hides the
+statistics of routes. --live-metrics=false adds none of this.`
 
 // ImportCommand returns the command "ecpctl import".
 func ImportCommand(env *cli.Env) *cobra.Command {
@@ -58,7 +58,7 @@ func ImportCommand(env *cli.Env) *cobra.Command {
 		Use:   "import FILE|DIR|- --fleet FLEET",
 		Short: "Create a fleet from an existing Envoy configuration",
 		Long:  importHelp,
-		Example: `  ecpctl import envoy.yaml --fleet edge --live-metrics --bootstrap edge-1.yaml && envoy -c edge-1.yaml
+		Example: `  ecpctl import envoy.yaml --fleet edge --bootstrap edge-1.yaml && envoy -c edge-1.yaml
   ecpctl import envoy.yaml --fleet edge --dry-run
   ecpctl import /etc/envoy --fleet edge
   curl -s 'http://127.0.0.1:9901/config_dump?include_eds' | ecpctl import - --fleet edge`,
@@ -75,7 +75,7 @@ func ImportCommand(env *cli.Env) *cobra.Command {
 	}
 	cmd.Flags().StringArrayVarP(&f.Files, "filename", "f", nil, "`FILE`, directory, or - for standard input; repeatable")
 	cmd.Flags().BoolVar(&m.live, "live", false, "also import the endpoints and secrets that Envoy reads from files")
-	cmd.Flags().BoolVar(&m.liveMetrics, "live-metrics", false, "set up the metrics and the request log for automatic rollbacks; nothing is stored in Postgres")
+	cmd.Flags().BoolVar(&m.liveMetrics, "live-metrics", true, "set up the metrics and the request log for automatic rollbacks; nothing is stored in Postgres")
 	cmd.Flags().StringVar(&m.out, "bootstrap", "", "also write the proxy's new bootstrap to this `FILE`")
 	cmd.Flags().StringVar(&m.id, "id", "", "proxy `ID` for --bootstrap (default: the imported node.id, or else the bootstrap's file name)")
 	cmd.Flags().StringVar(&m.pki, "pki", "", "`DIRECTORY` of the CA that issues an mTLS certificate for --bootstrap (default: connect without TLS)")
@@ -91,6 +91,7 @@ func ImportCommand(env *cli.Env) *cobra.Command {
 			return err
 		}
 		defer c.Close()
+		m.liveMetricsGiven = cmd.Flags().Changed("live-metrics")
 		m.taken = func(name string, secret json.RawMessage) (bool, error) {
 			return secretTaken(cmd.Context(), c, f.Fleet, name, secret)
 		}
@@ -98,7 +99,6 @@ func ImportCommand(env *cli.Env) *cobra.Command {
 		if err := apply(cmd, args); err != nil {
 			return err
 		}
-		hintAtRollback(env, m)
 		if m.out == "" || f.DryRun {
 			return nil
 		}
@@ -109,18 +109,6 @@ func ImportCommand(env *cli.Env) *cobra.Command {
 		return nil
 	}
 	return cmd
-}
-
-// hintAtRollback names the missing step towards automatic rollbacks. The hint is neither a warning nor
-// a notice, so it fails no strict run.
-func hintAtRollback(env *cli.Env, m *moving) {
-	switch {
-	case !m.liveMetrics:
-		env.Note("hint: to roll back changes that make requests fail, pass --live-metrics to every import of this fleet; " +
-			"an import without it turns those rollbacks off")
-	case m.out == "":
-		env.Note("hint: for automatic rollbacks, proxies without ecp-agent also need a bootstrap that was generated with --live-metrics")
-	}
 }
 
 // loadImport reads and checks the files, and returns their resources.
@@ -152,6 +140,8 @@ type moving struct {
 	liveMetrics  bool
 	taken        func(name string, secret json.RawMessage) (bool, error)
 	warnings     int // the number printed so far
+	// liveMetricsGiven means that liveMetrics is not just the default.
+	liveMetricsGiven bool
 	// found is the content of the input.
 	found *envoyfile.Imported
 	// options and material describe the new bootstrap, which is written last.
@@ -192,7 +182,8 @@ func prepareBootstrap(ctx context.Context, env *cli.Env, fleet string, m *moving
 	name := strings.TrimSuffix(filepath.Base(m.out), filepath.Ext(m.out))
 	o := bootstrap.Options{Proxy: cmp.Or(m.id, known, name), Fleet: fleet, XDS: m.xds, Own: m.found.Bootstrap, Sources: m.found.Sources}
 	o.EnvoyVersion = m.options.EnvoyVersion
-	if m.liveMetrics {
+	// The default must not override a choice to store the metrics.
+	if m.liveMetrics && (m.liveMetricsGiven || !bootstrap.SendsMetrics(o.Own)) {
 		m.warnings += proxy.EnableLiveMetrics(env, &o)
 	}
 	if before, _ := node["cluster"].(string); before != "" && before != fleet {

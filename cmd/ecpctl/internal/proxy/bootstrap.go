@@ -37,8 +37,9 @@ With --merge, settings from an existing bootstrap are kept, such as the admin po
 and the clusters that they refer to. Listeners and other clusters are dropped; use "ecpctl import"
 to move them to the fleet.
 
-With --live-metrics, Envoy sends metrics every 10 seconds. A merged bootstrap keeps its own sinks and
-flush interval, but its stats_matcher is changed if it hides the statistics of routes.
+Envoy sends metrics every 10 seconds, which automatic rollbacks need; --live-metrics=false turns that
+off. A merged bootstrap keeps its own sinks and flush interval, but its stats_matcher is changed if it
+hides the statistics of routes. A renewal keeps the bootstrap's settings for metrics.
 
 With --out, the bootstrap and the proxy's mTLS certificate are written to a directory. The
 certificate is issued by the certificate authority (CA) from "envoy-control-plane ca init", or read
@@ -64,7 +65,6 @@ func BootstrapCommand(env *cli.Env) *cobra.Command {
 		Long:  bootstrapHelp,
 		Example: `  ecpctl bootstrap edge-1 --fleet edge > bootstrap.yaml && envoy -c bootstrap.yaml
   ecpctl bootstrap edge-1 --fleet edge --xds cp.example.com:18000 --zone eu-1a --label stage=canary
-  ecpctl bootstrap edge-1 --fleet edge --live-metrics
   ecpctl bootstrap edge-1 --fleet edge --merge envoy.yaml > bootstrap.yaml
   ecpctl bootstrap edge-1 --fleet edge --pki pki --out edge-1 && envoy -c edge-1/bootstrap.yaml
   ecpctl --tenant acme bootstrap mesh-1 --fleet mesh --sotw -o json
@@ -85,8 +85,8 @@ func BootstrapCommand(env *cli.Env) *cobra.Command {
 		"how long Envoy waits for its initial configuration before starting without it; 0 waits indefinitely")
 	flags.DurationVar(&o.MetricsInterval, "metrics-interval", 0,
 		"send metrics this often, such as 10s, and store them for reports, which takes about 73 MB a day with 20 busy sites; 0 disables metrics")
-	flags.BoolVar(&liveMetrics, "live-metrics", false,
-		`send metrics for automatic rollbacks and "ecpctl top" without storing them, even with --metrics-interval`)
+	flags.BoolVar(&liveMetrics, "live-metrics", true,
+		`send metrics for automatic rollbacks and "ecpctl top" without storing them; if given, even with --metrics-interval`)
 	flags.BoolVar(&grpc, "grpc", false, "generate a JSON bootstrap for a gRPC application")
 	flags.StringVar(&merge, "merge", "", "merge with the existing bootstrap in this `FILE`")
 	AddEnvoyVersionFlag(flags, &o.EnvoyVersion)
@@ -111,10 +111,16 @@ func BootstrapCommand(env *cli.Env) *cobra.Command {
 				o.EnvoyVersion = "" // A renewal may run unattended, for any supported version.
 			}
 		}
+		isRenewal := merge != "" && !flags.Changed("merge")
 		if merge != "" {
-			if err := ownBootstrap(env, merge, &o, !cmd.Flags().Changed("merge")); err != nil {
+			if err := ownBootstrap(env, merge, &o, isRenewal); err != nil {
 				return err
 			}
+		}
+		if !flags.Changed("live-metrics") {
+			// The default must not override a choice, such as that to store the metrics.
+			hasChosen := flags.Changed("metrics-interval") || isRenewal || bootstrap.SendsMetrics(o.Own)
+			liveMetrics = !hasChosen && !grpc
 		}
 		switch {
 		case liveMetrics && flags.Changed("metrics-interval") && o.MetricsInterval == 0:

@@ -35,7 +35,7 @@ HOSTS are healthy and total hosts, as seen by the proxy that has the fewest heal
 health checks or outlier detection, Envoy considers a dead host healthy.
 
 Proxies that run with ecp-agent send metrics by default. Others need a bootstrap from
-"ecpctl bootstrap" with --live-metrics. The exit code does not depend on health.`
+"ecpctl bootstrap". The exit code does not depend on health.`
 
 // TopCommand returns the command "ecpctl top".
 func TopCommand(env *cli.Env) *cobra.Command {
