@@ -47,15 +47,19 @@ func BenchmarkWriteWithoutNewBackend(b *testing.B) {
 		}}})
 
 		timeout := 0
-		for _, name := range []string{wire.ProbeOff, wire.ProbeReport, wire.ProbeRefuse, "report all"} {
+		for _, name := range []string{wire.ProbeOff, "default", wire.ProbeReport, wire.ProbeRefuse, "report all"} {
 			var mode string
 			mode, allFindings = strings.CutSuffix(name, " all")
+			query := "?probe=" + mode
+			if mode == "default" {
+				query = ""
+			}
 			b.Run(fmt.Sprintf("%d sites/%s", sites, name), func(b *testing.B) {
 				b.ReportAllocs()
 				for b.Loop() {
 					timeout++
 					rule := fmt.Sprintf(`{"timeouts":{"request":"%dms"},%s`, timeout, toWeb[1:])
-					post(b, changePath+"?probe="+mode, withDocuments("", httpRoute("r0", rule)))
+					post(b, changePath+query, withDocuments("", httpRoute("r0", rule)))
 				}
 			})
 		}

@@ -232,6 +232,10 @@ func TestProbeFindings(t *testing.T) {
 		},
 		{"same port on another machine", working, targets("10.9.0.2:80"), "", ""},
 	} {
+		r.exposeAfresh(c.before)
+		if refused, _ := siteFindings(r.patchSite("", "{"+c.after+"}")); refused != strings.Contains(c.stopped, wire.ProbeWait) {
+			t.Errorf("%s, by default: refused is %t", c.name, refused)
+		}
 		for _, mode := range []string{wire.ProbeRefuse, wire.ProbeWait, wire.ProbeReport} {
 			r.exposeAfresh(c.before)
 			index := r.ledger.state().Index()
@@ -265,7 +269,7 @@ func TestPassedProbeIsDescribed(t *testing.T) {
 func TestWritesThatSendNoProbe(t *testing.T) {
 	t.Parallel()
 	r, backends := newProbingRig(t, targets("10.0.0.5:200"))
-	for i, query := range []string{"", "?probe=off", "?probe=refuse&force=true", "?probe=refuse&dry_run=true"} {
+	for i, query := range []string{"?probe=off", "?force=true", "?probe=refuse&force=true", "?dry_run=true", "?probe=refuse&dry_run=true"} {
 		r.patchSite(query, "{"+targets(fmt.Sprintf("10.0.1.%d:1", i))+"}").is(200)
 	}
 	r.patchSite("?probe=refuse", `{"strategy":"now",`+targets("10.0.0.6:1")+"}").is(200)
@@ -325,7 +329,8 @@ func TestProbeOfDocuments(t *testing.T) {
 	}
 	edit(`"weight":0`, `"weight":1`).refused(wire.CodeBackendUnreachable)
 	putAddresses(r, "canary", "").is(200)
-	r.post(changePath, withDocuments("", strings.Replace(string(r.get(documentsPath+"/"+exposedID).raw), `"weight":0`, `"weight":2`, 1))).is(201)
+	weighted := strings.Replace(string(r.get(documentsPath+"/"+exposedID).raw), `"weight":0`, `"weight":2`, 1)
+	r.post(changePath+"?probe=off", withDocuments("", weighted)).is(201)
 	edit(`"weight":2`, `"weight":9`).refused(wire.CodeBackendUnreachable) // more weight on a service without endpoints
 	edit(`"weight":2`, `"weight":0`).is(201)
 
@@ -385,12 +390,12 @@ func TestProbeSettingsOfFleet(t *testing.T) {
 	putAddresses(r, "web", "", "10.0.0.5:200").is(200)
 
 	set(`"probe":"report","site_check":"report"`)
-	if refused, findings := siteFindings(r.patchSite("?probe=wait", typo)); refused || findings == "" {
-		t.Errorf("without rollbacks, refused is %t, with the findings %q", refused, findings)
-	}
+	r.patchSite("?probe=wait", typo).refused(wire.CodeBackendUnreachable)
+	r.patchSite("", typo).refused(wire.CodeBackendUnreachable)
 
 	set(`"probe":"off"`)
 	backends.take()
+	r.patchSite("", typo).is(200)
 	r.patchSite("?probe=refuse", "{"+targets("10.0.0.7:1")+"}").is(200)
 	r.post(exposedPath+"/probe", "").refused(wire.CodeNoProbe)
 	if requests := backends.take(); requests != nil {
@@ -547,7 +552,7 @@ func TestProbeComparer(t *testing.T) {
 	} {
 		r.exposeAfresh(targets(fmt.Sprint("10.0.0.5:", c.oldPort)))
 		before := r.latest()
-		r.patchSite("", "{"+targets(fmt.Sprint("10.0.0.6:", c.newPort))+"}").is(200)
+		r.patchSite("?probe=off", "{"+targets(fmt.Sprint("10.0.0.6:", c.newPort))+"}").is(200)
 		got := preflight.New(backends).Compare(t.Context(), r.ledger.state(), before, r.latest(), []probe.Rule{rule})
 		if got[rule].Verdict != c.want {
 			t.Errorf("from port %d to %d: got %+v, want verdict %d", c.oldPort, c.newPort, got, c.want)

@@ -346,14 +346,14 @@ func TestRevertArchivedRevision(t *testing.T) {
 	}
 }
 
-func TestRevertProbesOnlyOnRequest(t *testing.T) {
+func TestRevertToDeadBackend(t *testing.T) {
 	t.Parallel()
 	r, backends := newProbingRig(t, targets("10.0.0.5:1"))
 	repaired := r.expose("app", "{"+targets("10.0.0.5:200")+"}")
-	r.send(http.MethodPatch, fleetPath, `{"settings":{"probe":"refuse"}}`).is(200)
+	r.revert(repaired, "").refused(wire.CodeBackendUnreachable)
 	r.revert(repaired, "?probe=refuse").refused(wire.CodeBackendUnreachable)
 	backends.take()
-	r.revert(repaired, "").is(201)
+	r.revert(repaired, "?probe=off").is(201)
 	if requests := backends.take(); requests != nil {
 		t.Errorf("the proxy has sent %q", requests)
 	}

@@ -99,9 +99,9 @@ func harms(t *testing.T) []harm {
 	// stableThenOpen makes revision 2 stable, and starts the rollout of revision 3.
 	stableThenOpen := func(second, third string) func(*rig) {
 		return func(r *rig) {
-			r.patchSite("", "{"+second+"}").is(200)
+			r.patchSite("?probe=off", "{"+second+"}").is(200)
 			r.verdict(fsmpb.RolloutVerdict_ADVANCE)
-			r.patchSite("", "{"+third+"}").is(200)
+			r.patchSite("?probe=off", "{"+third+"}").is(200)
 		}
 	}
 	secretAfter := func(earlier string) func(*rig) {
@@ -144,7 +144,8 @@ func harms(t *testing.T) []harm {
 			{"putSites", "", set(targets("10.0.0.6:1")), alwaysRefused},
 			{"putSites", force, set(targets("10.0.0.6:1")), reportedOnRequest},
 			{"rollbackFleet", "", `{"to":2}`, reportedOnRequest},
-			{"revertRevision", "", `{"revision":3}`, reportedOnRequest},
+			{"revertRevision", force, `{"revision":3}`, reportedOnRequest},
+			{"revertRevision", "", `{"revision":3}`, alwaysRefused},
 			{"revertRevision", "probe=report", `{"revision":3}`, alwaysRefused},
 		}},
 		{"aborted dead target", wire.CodeBackendUnreachable, func(r *rig) {

@@ -113,8 +113,8 @@ type FleetSettings struct {
 	// SiteCheck is SiteCheckRollback, SiteCheckReport or SiteCheckOff. A write without it keeps the
 	// fleet's value. A fleet that predates the setting has none, and only reports.
 	SiteCheck string `json:"site_check,omitempty"`
-	// Probe is ProbeReport, ProbeRefuse or ProbeOff. A write without it keeps the fleet's value. A
-	// fleet without a value reports.
+	// Probe is ProbeReport, ProbeRefuse or ProbeOff. A write without it keeps the fleet's value. No
+	// value means ProbeReport, under which each write chooses its mode.
 	Probe string `json:"probe,omitempty"`
 	// Changes is ChangesDependent or ChangesIndependent. A write without it keeps the fleet's value. A
 	// fleet without a value has dependent changes.

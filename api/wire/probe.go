@@ -8,7 +8,7 @@ const (
 	// ProbeRefuse writes nothing if a backend is down or suspect, or if the change removes a
 	// protection or a rule with steady traffic. It is for callers that can ask a person.
 	ProbeRefuse = "refuse"
-	// ProbeWait writes nothing if a backend is down. It is for callers that repeat the request.
+	// ProbeWait writes nothing if a backend is down. It is the default, except for a PUT of endpoints.
 	ProbeWait = "wait"
 	// ProbeRecheck is like ProbeWait, for such a repetition. The backend is known to have been down, so it
 	// also writes nothing if the probe has no result.

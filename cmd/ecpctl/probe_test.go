@@ -91,13 +91,13 @@ func (r *result) findsOnce() *result {
 	return r
 }
 
-func TestScriptsOnlyGetFindings(t *testing.T) {
+func TestFindingsThatRefuseNothing(t *testing.T) {
 	t.Parallel()
 	for _, line := range append(probedWrites, "apply -f - --fleet edge --strict --fail-on-notice") {
-		n := newProbingNode(t, wire.CodeBackendUnreachable, wire.ProbeRefuse, wire.ProbeWait)
+		n := newProbingNode(t, wire.CodeBackendSuspect, wire.ProbeRefuse)
 		n.run(line).exits(cli.ExitDone).findsOnce().complains("notice: " + refusedConnection)
 		n.run(line + " --no-probe").exits(cli.ExitDone)
-		n.saw(wire.ProbeReport, wire.ProbeOff)
+		n.saw(wire.ProbeWait, wire.ProbeOff)
 	}
 	n := newProbingNode(t, wire.CodeProtectionRemoved)
 	n.run("apply -f - --fleet edge --dry-run --strict --fail-on-notice").exits(cli.ExitDone).findsOnce()
@@ -106,6 +106,18 @@ func TestScriptsOnlyGetFindings(t *testing.T) {
 	n.run(moveShop + " --force --no-probe").exits(cli.ExitDone)
 	ecpctl(t, n.url, emptyWeb, "apply", "-f", "-", "--fleet", "edge", "--strategy", "now").exits(cli.ExitDone)
 	n.saw("", "", wire.ProbeOff, wire.ProbeOff)
+}
+
+func TestScriptsWaitForABackend(t *testing.T) {
+	t.Parallel()
+	for _, line := range probedWrites {
+		t.Run(line, func(t *testing.T) {
+			t.Parallel()
+			n := newProbingNode(t, wire.CodeBackendUnreachable, wire.ProbeWait)
+			n.run(line).exits(cli.ExitDone).complains(refusedConnection, "waiting up to 1m0s")
+			n.saw(wire.ProbeWait, wire.ProbeRecheck)
+		})
+	}
 }
 
 func TestFleetThatRefusesScripts(t *testing.T) {
@@ -121,6 +133,7 @@ func TestWaitForABackendTimesOut(t *testing.T) {
 	n := newProbingNode(t, wire.CodeBackendUnreachable, wire.ProbeWait, wire.ProbeRecheck)
 	n.run("apply -f - --fleet edge --atomic --wait=100ms").exits(cli.ExitRejected).findsOnce().
 		complains("waiting up to 100ms", "still down after 100ms", "Nothing was written.")
+	n.run(moveShop+" --wait=100ms").exits(cli.ExitRejected).findsOnce().complains("Nothing was written.", "--no-probe")
 }
 
 func TestPersonIsAsked(t *testing.T) {
@@ -132,7 +145,7 @@ func TestPersonIsAsked(t *testing.T) {
 	}{
 		{"\n", "Nothing was written.", cli.ExitFailed, []string{wire.ProbeRefuse}},
 		{"y\n", "[y/N] y", cli.ExitDone, []string{wire.ProbeRefuse, wire.ProbeOff}},
-		{"\x04", "continuing as a script", cli.ExitDone, []string{wire.ProbeRefuse, wire.ProbeReport}},
+		{"\x04", "nobody confirmed it", cli.ExitFailed, []string{wire.ProbeRefuse}},
 	} {
 		n := newProbingNode(t, wire.CodeBackendUnreachable, wire.ProbeRefuse)
 		tty := pty.Open(t)
@@ -146,30 +159,6 @@ func TestPersonIsAsked(t *testing.T) {
 		r.stderr = tty.Screen()
 		r.exits(c.code).findsOnce().complains(c.says)
 		n.saw(c.modes...)
-	}
-}
-
-func TestQuestionSaysIfTheFleetWillRefuse(t *testing.T) {
-	t.Setenv("CI", "")
-	for _, line := range []string{moveShop, "endpoints put web 10.0.0.5:8088 --add"} {
-		for mode, want := range map[string]bool{wire.ProbeReport: false, wire.ProbeRefuse: true} {
-			n := newProbingNode(t, wire.CodeBackendUnreachable, wire.ProbeRefuse)
-			fleet := wire.Fleet{Name: "edge", Settings: wire.FleetSettings{Probe: mode}}
-			n.on("GET /tenants/default/fleets", 200, cli.AsList([]wire.Fleet{fleet}))
-			n.on("GET /tenants/default/fleets/edge", 200, fleet)
-			tty := pty.Open(t)
-			codes := make(chan int, 1)
-			go func() {
-				codes <- run(t.Context(), strings.Fields(line+" --server "+n.url), tty.File, io.Discard, tty.File)
-			}()
-			screen := tty.Await("Apply anyway? [y/N] ")
-			tty.Type("n\n")
-			r := &result{t: t, code: <-codes, stderr: screen}
-			r.exits(cli.ExitFailed).complains("unless the fleet's probe mode forbids it")
-			if strings.Contains(screen, "will refuse the change") != want {
-				t.Errorf("with the mode %s, %q asks:\n%s", mode, line, screen)
-			}
-		}
 	}
 }
 

@@ -53,7 +53,7 @@ func TestRefusalSeparatesNoticesFromReasons(t *testing.T) {
 	s.onFunc("PUT /tenants/default/endpoints/web", func(w http.ResponseWriter, _ *http.Request, _ []byte) {
 		problem(w, wire.CodeBackendUnreachable,
 			wire.FieldError{Code: "from_a_later_version", Detail: "a side effect", Finding: true},
-			wire.FieldError{Code: wire.CodeBackendUnreachable, Detail: refusedConnection, Finding: true})
+			wire.FieldError{Code: wire.CodeBackendSuspect, Detail: refusedConnection, Finding: true})
 	})
 	ecpctl(t, s.url, "", "endpoints", "put", "web", "10.0.0.5:8088", "--add").exits(cli.ExitFailed).
 		complains("notice: a side effect\n" + refusedConnection)

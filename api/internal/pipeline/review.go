@@ -82,6 +82,7 @@ func (p *pipeline) scope() review.Scope {
 		scope.WritesTLS = slices.ContainsFunc(ch.Command.GetUpsert(), isListenerWithSecrets)
 		scope.SendsProviders = len(ch.Request.OIDCProviders) > 0
 		scope.WritesRules = writesRules(ch.Command)
+		scope.WritesClusters = slices.ContainsFunc(ch.Command.GetUpsert(), isCluster)
 		if p.Kind == review.Edit { // the caller of a revert has never seen its change set
 			scope.Named = ch.namedRemovals()
 		}
@@ -96,6 +97,8 @@ func PartsOf(command *fsmpb.Command) []*fsmpb.Command {
 	}
 	return []*fsmpb.Command{command}
 }
+
+func isCluster(res *fsmpb.Resource) bool { return res.GetTypeUrl() == fsm.TypeCluster }
 
 func isListenerWithSecrets(res *fsmpb.Resource) bool {
 	return res.GetTypeUrl() == fsm.TypeListener &&

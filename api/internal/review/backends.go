@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/probe/preflight"
 )
@@ -31,6 +32,17 @@ type fleetProbe struct {
 	refusesFrom preflight.Severity
 }
 
+// mayRefuse reports whether the write has to wait for the probe.
+func (p fleetProbe) mayRefuse() bool {
+	if p.refusesFrom == preflight.Down {
+		return p.plan.MayFindDown()
+	}
+	return p.refusesFrom != 0
+}
+
+// wantsProbeNotices reports whether the caller asks for the findings of probes that cannot refuse the write.
+func (r *Review) wantsProbeNotices() bool { return r.intent.Probe != "" || r.WantsAll() }
+
 // planProbes plans the probes of the new backends. The findings follow when the probes run.
 func (r *Review) planProbes(context.Context) ([]wire.FieldError, error) {
 	if r.deps.Probes == nil {
@@ -48,10 +60,11 @@ func (r *Review) planProbes(context.Context) ([]wire.FieldError, error) {
 		p.plan = preflight.ForChange(change, preflight.MaxRequests/len(fleets))
 		switch {
 		case p.plan == nil:
-		case p.refusesFrom == 0:
-			r.late = append(r.late, p)
-		default:
+		case p.mayRefuse():
 			r.early = append(r.early, p)
+		case r.wantsProbeNotices():
+			p.refusesFrom = 0
+			r.late = append(r.late, p)
 		}
 	}
 	return nil, nil
@@ -65,15 +78,14 @@ func (r *Review) fleetsToProbe() (fleets []*fsmpb.Fleet) {
 		names = slices.DeleteFunc(names, func(name string) bool { return name == own })
 		names = slices.Insert(names, 0, own)
 	}
-	asked := r.intent.Probe != "" || r.WantsAll()
 	for _, name := range names {
 		f, exists := r.after.Fleet(r.change.Tenant, name)
 		if !exists || !r.intent.HasFleet(name) || len(fleets) == maxProbedFleets {
 			continue
 		}
-		setting := f.GetSettings().GetProbe()
-		wanted := setting == fsmpb.FleetSettings_PROBE_REFUSE || asked && setting != fsmpb.FleetSettings_PROBE_OFF
-		if wanted && r.hasProxy(f) {
+		isAllowed := f.GetSettings().GetProbe() != fsmpb.FleetSettings_PROBE_OFF
+		isWanted := r.wantsProbeNotices() || r.threshold(f) != 0
+		if isAllowed && isWanted && r.hasProxy(f) {
 			fleets = append(fleets, f)
 		}
 	}
@@ -82,8 +94,18 @@ func (r *Review) fleetsToProbe() (fleets []*fsmpb.Fleet) {
 
 // hasProxy reports whether a fleet has a connected proxy, or one for which a repeated write must wait.
 func (r *Review) hasProxy(f *fsmpb.Fleet) bool {
-	for p := range r.after.ProxiesOf(f.GetTenant(), f.GetName()) {
-		if len(p.GetStreams()) > 0 || r.intent.Probe == wire.ProbeRecheck {
+	if r.intent.Probe != wire.ProbeRecheck {
+		return hasConnectedProxy(r.after, f)
+	}
+	for range r.after.ProxiesOf(f.GetTenant(), f.GetName()) {
+		return true
+	}
+	return false
+}
+
+func hasConnectedProxy(st *fsm.State, f *fsmpb.Fleet) bool {
+	for p := range st.ProxiesOf(f.GetTenant(), f.GetName()) {
+		if len(p.GetStreams()) > 0 {
 			return true
 		}
 	}

@@ -12,8 +12,8 @@ type Kind int
 const (
 	// Edit states new configuration, and may remove more than it names.
 	Edit Kind = iota
-	// Put stores only endpoints or a secret. A fleet's probe setting does not apply unless the caller asks
-	// for a probe, because the Kubernetes controller must be able to write endpoints in any state.
+	// Put stores only endpoints or a secret. No probe refuses it unless the caller asks for
+	// one, because the Kubernetes controller must be able to write endpoints in any state.
 	Put
 	// Deletion removes a site.
 	Deletion
@@ -26,7 +26,7 @@ const (
 // Intent is what the caller asks for.
 type Intent struct {
 	Kind Kind
-	// Probe is a mode such as [wire.ProbeReport], or "".
+	// Probe is a mode such as [wire.ProbeReport]. "" refuses what [wire.ProbeWait] does, but asks for no notices.
 	Probe string
 	// Force overrides every refusal but rollout_unfinished, and Urgent those that depend on the probe mode.
 	// An urgent write is not probed.
@@ -64,6 +64,8 @@ type Scope struct {
 	SendsProviders bool
 	// WritesRules means that a change set may add, change or remove listeners, routes or filters.
 	WritesRules bool
+	// WritesClusters means that a change set adds or changes clusters.
+	WritesClusters bool
 	// Restores is the revision that the caller has chosen for a fleet's rollback. It is 0 for any other
 	// write, including an abort.
 	Restores uint64

@@ -5,7 +5,9 @@ import (
 
 	"github.com/org/envoy-control-plane/api/internal/problem"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/probe/preflight"
 )
 
@@ -179,7 +181,7 @@ func (in Intent) heedsProbeMode() bool {
 	if isOverridden || in.DryRun {
 		return false
 	}
-	return in.Kind == Edit || in.Probe != ""
+	return in.Kind == Edit || in.Kind == Revert || in.Probe != ""
 }
 
 // threshold returns the mildest severity that refuses the write in a fleet, or 0 if none does.
@@ -191,15 +193,27 @@ func (r *Review) threshold(f *fsmpb.Fleet) preflight.Severity {
 	switch {
 	case r.intent.Probe == wire.ProbeRefuse, f.GetSettings().GetProbe() == fsmpb.FleetSettings_PROBE_REFUSE:
 		return preflight.Suspect
-	case r.intent.waits() && (f == nil || f.GetSettings().GetSiteCheck() == fsmpb.SiteCheck_ROLLBACK):
-		// In any other fleet, a script that waits has never failed because of a broken site. The settings of a
-		// missing fleet are not known yet.
+	case f.GetSettings().GetProbe() == fsmpb.FleetSettings_PROBE_OFF, f != nil && rolloutstate.IsManaged(f):
+		return 0
+	case r.intent.Probe == wire.ProbeWait, r.intent.Probe == wire.ProbeRecheck:
+		return preflight.Down
+	case r.intent.Probe == "" && r.mayReplaceBackend(f):
 		return preflight.Down
 	}
 	return 0
 }
 
-func (in Intent) waits() bool { return in.Probe == wire.ProbeWait || in.Probe == wire.ProbeRecheck }
+// mayReplaceBackend reports whether a fleet, which may be nil, can lose a backend that a proxy uses.
+// Otherwise, a write that asks for no probe needs neither a simulation nor an up-to-date state.
+func (r *Review) mayReplaceBackend(f *fsmpb.Fleet) bool {
+	change := r.change
+	writesBackends := change.WritesRules || change.WritesClusters || len(change.Services) > 0
+	if f == nil || !writesBackends {
+		return false
+	}
+	latest, _ := change.Before.Revision(f.GetTenant(), f.GetName(), 0)
+	return latest.Len(fsm.TypeListener) > 0 && hasConnectedProxy(change.Before, f)
+}
 
 func (r *Review) probeMayRefuse() bool {
 	if len(r.change.Services) > 0 && r.intent.heedsProbeMode() {

@@ -60,6 +60,16 @@ func (p *Plan) Run(ctx context.Context, sender probe.Sender, optional bool) ([]F
 	return findings, err
 }
 
+// MayFindDown reports whether some results would give [Plan.Run] a finding of the severity [Down]. That
+// takes a loop, or a predecessor that may work.
+func (p *Plan) MayFindDown() bool {
+	loops := func(a attempt) bool { return a.loop == certainLoop }
+	mayWork := func(a attempt) bool { return !a.isEmptyService }
+	return slices.ContainsFunc(p.trials, func(t trial) bool {
+		return slices.ContainsFunc(t.backend, loops) || slices.ContainsFunc(t.predecessor, mayWork)
+	})
+}
+
 // Passed describes the new backends that have responded to [Plan.Run] without a finding.
 func (p *Plan) Passed() []string { return p.passed }
 

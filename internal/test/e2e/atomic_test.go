@@ -28,7 +28,7 @@ func TestFailedRolloutWithEndpoints(t *testing.T) {
 	// Envoy rejects a filter chain that does not end with a terminal filter.
 	bad := strings.Replace(fleetYAML(t, port, dead), "router.v3.Router", "cors.v3.Cors", 1)
 	hint := regexp.MustCompile(`to roll back: ecpctl (.*)`)
-	c.ecpctl(0, bad, "apply", "-f", "-", "--fleet", "edge", "--wait=false")
+	c.ecpctl(0, bad, "apply", "-f", "-", "--fleet", "edge", "--wait=false", "--no-probe")
 	testkit.Until(t, "the rollback", func() bool {
 		return strings.Contains(c.ecpctl(0, "", "rollout", "list", "--fleet", "edge"), "Degraded")
 	})

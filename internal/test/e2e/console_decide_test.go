@@ -185,7 +185,7 @@ func TestConsoleOutage(t *testing.T) {
 			testkit.Until(t, fmt.Sprint(host, " responds with ", want), func() bool { return statusOfSite(t, ports[0], host) == want })
 		}
 		responds(http.StatusOK)
-		exposeOverHTTP(c, ports[0], host, "127.0.0.1:1", "-m", "use the new backend")
+		exposeOverHTTP(c, ports[0], host, "127.0.0.1:1", "-m", "use the new backend", "--no-probe")
 		responds(http.StatusServiceUnavailable)
 		p := &sitesPage{browser: openConsole(t, c.nodes[0].URL()+"/#/default/sites/edge/"+host), cluster: c, port: ports[0]}
 		p.load(host, "/")

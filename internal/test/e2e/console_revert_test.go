@@ -32,7 +32,7 @@ func (p *sitesPage) revert(backend, dead string) {
 		x.NotAfter = time.Now().Add(-20 * time.Minute)
 	})
 	c.ecpctl(0, "", "secrets", "put", "blog-tls", "--cert", cert, "--key", key, "--force")
-	c.ecpctl(0, "", "endpoints", "put", "web", dead)
+	c.ecpctl(0, "", "endpoints", "put", "web", dead, "--no-probe")
 	c.ecpctl(0, "", "expose", "shop.example.com", dead, "--no-tls", "--strategy", "now")
 
 	p.open("blog.example.com")

@@ -205,7 +205,7 @@ func TestDevRestart(t *testing.T) {
 
 	d := start(t.TempDir(), devOffset())
 	ecpctl(d, onlyHello, "apply", "-f", "-", "--fleet", "edge", "--force", "--strategy", "now", "--wait")
-	ecpctl(d, "", "endpoints", "put", "web", "127.0.0.1:1")
+	ecpctl(d, "", "endpoints", "put", "web", "127.0.0.1:1", "--no-probe")
 	serves(d, "/hello", "Hello")
 	d.stop()
 

@@ -112,6 +112,9 @@ func (r *reader) placeholders() *strings.Replacer {
 		"5f0c6c2e9b1d4a77/4711", r.lastEvent(), "4711", "1",
 		"--expect-revision 12", "--expect-revision "+strconv.FormatUint(r.revision(), 10),
 		"of-another-cluster.snapshot --from-cluster b61a07a7985d670e", "monday.snapshot --from-cluster "+r.clusterID(),
+		// Endpoints that are down would be refused.
+		"put web 10.0.0.1:8080 10.0.0.2:8080", "put web 127.0.0.1:10080 127.0.0.1:10081",
+		"put web 10.0.0.1:8080", "put web 127.0.0.1:10080",
 		// dev already runs edge-1
 		"edge-1.yaml && envoy -c edge-1.yaml", "edge-7.yaml && envoy -c edge-7.yaml",
 		"bootstrap edge-1 --fleet edge >", "bootstrap edge-7 --fleet edge >",

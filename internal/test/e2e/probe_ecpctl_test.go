@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -138,39 +139,75 @@ func TestEcpctlProbesBackends(t *testing.T) {
 	out := s.ecpctl(4, documents, "apply", "-f", "-", "--fleet", "edge", "--atomic", "--wait=1s")
 	wantTexts(t, out, deadFinding, "Nothing was written.")
 
-	s.ecpctl(0, "", "create", "fleet", "edge", "--probe", "refuse")
-	wantTexts(t, s.ecpctl(1, "", strings.Fields(mistype)[1:]...), deadFinding, "--no-probe")
-	s.ecpctl(0, "", "create", "fleet", "edge", "--probe", "report")
+	// A background job has the terminal too, but is a script.
+	job := s.shell("set -m; " + mistype + " --wait=1s & wait $!")
+	tty := startOnTerminal(t, job)
+	err := job.Wait()
+	if out := tty.Screen(); job.ProcessState.ExitCode() != 4 || strings.Contains(out, probeQuestion) {
+		t.Fatalf("the script has not been refused (%v):\n%s", err, out)
+	}
 	if revision := s.edgeRevision(); revision != 1 {
 		t.Fatalf("the refused changes have led to revision %d", revision)
 	}
 
 	s.moveToLateBackend()
+	s.awaitProxy()
 	stopVisitor()
 
-	// A background job has the terminal too, but is a script.
-	job := s.shell("set -m; " + mistype + " & wait $!")
-	tty := startOnTerminal(t, job)
-	err := job.Wait()
-	if out := tty.Screen(); err != nil || strings.Contains(out, probeQuestion) || s.edgeRevision() != 3 {
-		t.Fatalf("the script has not written its change (%v):\n%s", err, out)
-	}
+	s.ecpctl(0, "", append(strings.Fields(mistype)[1:], "--no-probe")...)
 	s.awaitProxy()
 	s.wantFailingProbe()
 
-	// A script gets only the findings of one second, which a busy machine can miss.
-	testkit.Eventually(t, "a script gets a notice", func() error {
+	// A forced write gets only the findings of one second, which a busy machine can miss.
+	testkit.Eventually(t, "a forced write gets a notice", func() error {
 		s.ecpctl(0, "", "rollback", "--fleet", "edge", "--to", "1", "--wait")
-		return says("notice: " + deadFinding)(s.ecpctl(0, "", strings.Fields(mistype)[1:]...))
+		return says("notice: " + deadFinding)(s.ecpctl(0, "", append(strings.Fields(mistype)[1:], "--force")...))
 	})
 }
 
-// moveToLateBackend starts the site's new backend only after --wait=healthy has found it down.
+// TestDeadBackendIsRefusedByDefault uses neither a flag nor a parameter, in a fleet that rolls nothing back.
+func TestDeadBackendIsRefusedByDefault(t *testing.T) {
+	t.Parallel()
+	s := startProbedSite(t)
+	s.ecpctl(0, "", "create", "fleet", "edge", "--site-check", "off")
+	s.expectNoFailures()
+	patch := func(host, target string) (status int, body string) {
+		site := `{"tls": {"mode": "none"}, "targets": ["` + target + `"]}`
+		req := httptest.NewRequestWithContext(t.Context(), http.MethodPatch,
+			s.urls[0]+"/api/v1/tenants/default/fleets/edge/sites/"+host, strings.NewReader(site))
+		req.RequestURI = ""
+		req.Header.Set("Content-Type", wire.MediaJSON)
+		status, body, err := do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return status, body
+	}
+
+	status, body := patch("app.localhost", deadBackend)
+	wantTexts(t, body, string(wire.CodeBackendUnreachable), deadFinding)
+	if revision := s.edgeRevision(); status != http.StatusConflict || revision != 1 {
+		t.Fatalf("the status is %d, and the revision %d", status, revision)
+	}
+
+	for _, harmless := range []struct{ host, target string }{
+		{"new.localhost", deadBackend},
+		{"new.localhost", "127.0.0.1:2"}, // the site is down
+		{"app.localhost", launch.Loopback(startUpstream(t, "new"))},
+	} {
+		if status, body := patch(harmless.host, harmless.target); status != http.StatusOK {
+			t.Errorf("%+v: status %d: %s", harmless, status, body)
+		}
+		s.awaitProxy()
+	}
+}
+
+// moveToLateBackend starts the site's new backend only after a script has found it down.
 func (s *visitedSite) moveToLateBackend() {
 	t := s.t
 	t.Helper()
 	late := launch.Loopback(freePorts(t, 1)[0])
-	cmd := s.shell("ecpctl expose app.localhost " + late + " --no-tls --wait=healthy 2>&1")
+	cmd := s.shell("ecpctl expose app.localhost " + late + " --no-tls 2>&1")
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -91,7 +91,7 @@ func (s *visitedSite) visit() int {
 // rollsBack makes a change, transfers the leadership if asked, and returns the time until the rollback.
 func (s *visitedSite) rollsBack(reason string, transfer bool, args ...string) time.Duration {
 	s.t.Helper()
-	s.ecpctl(0, wrongRewrite, append(args, "--wait=false")...)
+	s.ecpctl(0, wrongRewrite, append(args, "--wait=false", "--no-probe")...)
 	if transfer {
 		s.ecpctl(0, "", "cluster", "transfer")
 	}

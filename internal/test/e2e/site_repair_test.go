@@ -46,7 +46,7 @@ func (p *sitesPage) repair(httpsPort int) {
 		x.DNSNames, x.NotAfter = []string{"blog.example.com"}, time.Now().Add(-30*time.Minute)
 	})
 	c.ecpctl(0, "", "secrets", "put", "blog-tls", "--cert", cert, "--key", key, "--force")
-	c.ecpctl(0, "", "endpoints", "put", "web", "127.0.0.1:1")
+	c.ecpctl(0, "", "endpoints", "put", "web", "127.0.0.1:1", "--no-probe")
 	c.ecpctl(0, "", "expose", "shop.example.com", "127.0.0.1:1", "--no-tls", "--strategy", "now")
 	testkit.Until(p.t, "Envoy serves the expired certificate", func() bool { return !servesValid() })
 	down(4) // with api.example.com, whose probes fail

@@ -64,10 +64,9 @@ advice, such as a change to endpoints that another fleet uses, produces notices.
 --fail-on-notice, a notice also makes the command fail and write nothing, unless it is about a probe,
 a redirect loop, a removed protection or rule, or a change that was reverted before.
 
-A proxy probes the change's new backends. If one fails although its predecessor works, the command
-asks before it writes anything. Without a terminal, it only prints a notice, which fails neither
---strict nor --fail-on-notice. With --wait=healthy or --atomic, it waits up to a minute for a backend
-that is down, and then exits with code 4. --no-probe skips the probe.
+A proxy probes the change's new backends. If one is down although its predecessor works, the command
+retries for a minute, and then exits with code 4 and writes nothing. In a terminal, it asks instead,
+unless --wait=healthy or --atomic is set; no answer means no. --no-probe skips the probe.
 
 The revision is rolled out to a few proxies first, and to the rest if it succeeds there; see
 "ecpctl rollout". The command watches the rollout for up to 10 seconds. If a proxy rejects the
@@ -173,7 +172,7 @@ func ApplyPlan(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p 
 // writeBundle writes a whole plan as one command, and records the results in done.
 func writeBundle(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *Plan, done *Result) error {
 	var w *wire.Applied
-	err := f.Probed(ctx, env, c, func(probe string) (err error) {
+	err := f.Probed(ctx, env, func(probe string) (err error) {
 		if f.Strategy == "now" && !f.HasChangeSet(p) { // only a change set tells the node that it must not refuse
 			probe = wire.ProbeOff
 		}

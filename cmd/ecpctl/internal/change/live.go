@@ -21,7 +21,7 @@ func PutEndpoints(
 	for _, e := range all {
 		origin := e.Origin.Locate
 		var written *wire.EndpointsWritten
-		err := f.Probed(ctx, env, c, func(probe string) (err error) {
+		err := f.Probed(ctx, env, func(probe string) (err error) {
 			written, err = c.PutEndpointsProbed(ctx, e.Name, part, e.Raw, probe)
 			if f.Force && client.CodeOf(err) == wire.CodeUnusableEndpoints {
 				written, err = c.ForceEndpoints(ctx, e.Name, part, e.Raw)

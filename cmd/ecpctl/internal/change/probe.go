@@ -26,13 +26,13 @@ const (
 
 // AddProbeFlag adds --no-probe to a command that writes with [Flags.Probed].
 func AddProbeFlag(cmd *cobra.Command, f *Flags) {
-	cmd.Flags().BoolVar(&f.noProbe, "no-probe", false, "do not probe new backends, and do not ask before a change that may harm a site")
+	cmd.Flags().BoolVar(&f.noProbe, "no-probe", false, "write even if a new backend is down, and do not ask before a change that may harm a site")
 }
 
 // Probed performs a write whose new backends a proxy probes. It calls write with a value for
 // [client.ChangeOptions.Probe], and again after each refusal that a person or time has overcome. A
 // refused attempt must write nothing.
-func (f *Flags) Probed(ctx context.Context, env *cli.Env, c *client.Client, write func(probe string) error) error {
+func (f *Flags) Probed(ctx context.Context, env *cli.Env, write func(probe string) error) error {
 	mode := f.probeMode(env)
 	wait := backendWait{limit: cmp.Or(f.Wait.Limit, backendTimeout)}
 	for {
@@ -53,7 +53,8 @@ func (f *Flags) Probed(ctx context.Context, env *cli.Env, c *client.Client, writ
 			mode = wire.ProbeWait
 			continue
 		case mode == wire.ProbeRefuse:
-			mode, err = f.ask(ctx, env, c, refusal)
+			mode = wire.ProbeOff
+			err = confirm(ctx, env, refusal)
 		default:
 			err = notApplied(refusal, `the fleet's probe mode is "refuse"`)
 		}
@@ -95,18 +96,11 @@ func (f *Flags) probeMode(env *cli.Env) string {
 	case env.IsInteractive():
 		return wire.ProbeRefuse
 	default:
-		return f.scriptMode()
-	}
-}
-
-// scriptMode returns the parameter for a write about which nobody can be asked.
-func (f *Flags) scriptMode() string {
-	if f.waitsForBackends() {
 		return wire.ProbeWait
 	}
-	return wire.ProbeReport
 }
 
+// waitsForBackends reports whether even a person would rather wait for a backend than be asked.
 func (f *Flags) waitsForBackends() bool { return f.atomic || f.Wait.Goal == WaitHealthy }
 
 // needsPerson reports whether a write was refused for a finding that waiting cannot remove.
@@ -146,39 +140,18 @@ func notApplied(refusal *client.Error, reason string) error {
 	return &out
 }
 
-// ask lets a person decide about a refused write, and returns the mode of the next attempt.
-func (f *Flags) ask(ctx context.Context, env *cli.Env, c *client.Client, refusal *client.Error) (mode string, err error) {
-	env.Note("Without an answer in %s, the change is applied, unless the fleet's probe mode forbids it.", answerTimeout)
-	if fleet := f.refusingFleet(ctx, env, c); fleet != "" {
-		env.Note(`Fleet %s has the probe mode "refuse", so it will refuse the change unless you answer y.`, cli.Clean(fleet))
-	}
+// confirm asks a person about a refused write, and fails unless the answer is yes.
+func confirm(ctx context.Context, env *cli.Env, refusal *client.Error) error {
 	answer, err := env.Confirm(ctx, "Apply anyway?", answerTimeout)
 	switch {
 	case err != nil:
-		return "", err
+		return err
 	case answer == cli.Yes:
-		return wire.ProbeOff, nil
+		return nil
 	case answer == cli.No:
-		return "", notApplied(refusal, "you declined it")
+		return notApplied(refusal, "you declined it")
 	}
-	env.Note("no answer; continuing as a script")
-	return f.scriptMode(), nil
-}
-
-// refusingFleet returns the write's fleet if its probe mode is known to be "refuse", or else "".
-func (f *Flags) refusingFleet(ctx context.Context, env *cli.Env, c *client.Client) string {
-	name := f.Fleet
-	if name == "" { // endpoints belong to no fleet
-		name, _ = env.OnlyFleet(ctx, c) // with several fleets, the affected ones are unknown
-	}
-	if name == "" {
-		return ""
-	}
-	fleet, err := c.GetFleet(ctx, name)
-	if err != nil || fleet.Settings.Probe != wire.ProbeRefuse {
-		return ""
-	}
-	return name
+	return notApplied(refusal, "nobody confirmed it")
 }
 
 // backendWait paces the attempts at a write whose backend is down.

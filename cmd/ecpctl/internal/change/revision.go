@@ -29,7 +29,7 @@ func RunChangeSet(env *cli.Env, cmd *cobra.Command, fill func(set *wire.ChangeSe
 		}
 		fill(&set, args)
 		return Revise(cmd.Context(), env, c, f, func(o client.ChangeOptions) (changed *wire.Changed, err error) {
-			err = f.Probed(cmd.Context(), env, c, func(probe string) (err error) {
+			err = f.Probed(cmd.Context(), env, func(probe string) (err error) {
 				o.Probe = probe
 				changed, err = c.Change(cmd.Context(), f.Fleet, set, o)
 				return err

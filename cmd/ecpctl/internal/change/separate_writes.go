@@ -59,7 +59,7 @@ func writeSequence(
 	if !f.HasChangeSet(p) {
 		return nil
 	}
-	err := f.Probed(ctx, env, c, func(probe string) (err error) {
+	err := f.Probed(ctx, env, func(probe string) (err error) {
 		done.Change, err = f.change(ctx, c, p, client.ChangeOptions{Force: f.Force, Probe: probe})
 		return err
 	})

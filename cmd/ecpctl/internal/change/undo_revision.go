@@ -67,7 +67,7 @@ func revertRevision(ctx context.Context, env *cli.Env, c *client.Client, f *Flag
 	in := wire.Revert{Revision: f.revertOf, Message: f.Message, ExpectRevision: f.Expect, Strategy: f.StrategyOverride()}
 	var warnings []wire.FieldError
 	send := func(o client.ChangeOptions) (changed *wire.Changed, err error) {
-		err = f.Probed(ctx, env, c, func(probe string) (err error) {
+		err = f.Probed(ctx, env, func(probe string) (err error) {
 			o.Probe = probe
 			changed, err = c.Revert(ctx, f.Fleet, in, o)
 			return err

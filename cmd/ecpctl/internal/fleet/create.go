@@ -79,7 +79,7 @@ func createFleet(env *cli.Env) *cobra.Command {
 	cmd.Flags().StringVar(&siteCheck, "site-check", "", "`MODE` for changes that break a site: \"rollback\" (the default for a new fleet), \"report\" or \"off\"")
 	cli.CompleteFlag(cmd, "site-check", cli.OneOf("rollback report off"))
 	cmd.Flags().StringVar(&probe, "probe", "",
-		"`MODE` for new backends that fail a probe: \"report\" (the default), \"refuse\" to stop scripts too, or \"off\"")
+		"`MODE` for suspect new backends: \"report\" (the default) or \"refuse\"; \"off\" sends no probes, so even those that are down pass")
 	cli.CompleteFlag(cmd, "probe", cli.OneOf("report refuse off"))
 	cmd.Flags().StringVar(&changes, "changes", "",
 		"`MODE` for concurrent changes: \"dependent\" (the default), or \"independent\" if each is safe without the others")

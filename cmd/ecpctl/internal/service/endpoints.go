@@ -130,8 +130,8 @@ resolve host names in EDS. To stop all traffic to the service, use --empty.
 If a service discovery source manages the service, use --add to serve these endpoints alongside the
 discovered ones, or --instead to override the source until you run "ecpctl endpoints delete".
 
-If the new endpoints all fail a probe while the current ones work, the command asks before it writes
-them. Without a terminal, it only prints a notice.`,
+If the new endpoints are all down while the current ones work, the command retries for a minute, and
+then exits with code 4 and writes nothing. In a terminal, it asks instead.`,
 		Example: `  ecpctl endpoints put web 10.0.0.1:8080 10.0.0.2:8080
   ecpctl endpoints put web 10.0.0.1:8080 --region eu --zone eu-1a
   ecpctl endpoints put -f endpoints.yaml`,

@@ -185,7 +185,7 @@ func (e *exposure) send(ctx context.Context) (err error) {
 			return err
 		}
 		discover(ctx, e.Env, e.Patch, e.issuer(ctx))
-		err = e.f.Probed(ctx, e.Env, e.c, func(probe string) (err error) {
+		err = e.f.Probed(ctx, e.Env, func(probe string) (err error) {
 			query.Probe = probe
 			done, err = e.c.PatchSite(ctx, e.Fleet, e.Host, *e.Patch, query)
 			return err

@@ -150,7 +150,7 @@ func (r *setRun) write(ctx context.Context) error {
 		return err
 	}
 	var done *wire.SitesChanged
-	err := r.f.Probed(ctx, r.Env, r.c, func(probe string) (err error) {
+	err := r.f.Probed(ctx, r.Env, func(probe string) (err error) {
 		done, err = r.send(ctx, r.file.Set, client.ChangeOptions{Probe: probe})
 		return err
 	})
