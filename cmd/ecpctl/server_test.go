@@ -570,11 +570,11 @@ func TestAccess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(path, append(before, "header_prefix: x-edge\n"...), 0o600); err != nil {
+	if err := os.WriteFile(path, append(before, "watchdogs: {}\n"...), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	asRoot("bootstrap", "edge-1", "--fleet", "edge", "--pki", dir, "--out", out).exits(cli.ExitDone)
-	if after, err := os.ReadFile(path); err != nil || string(after) != string(before)+"header_prefix: x-edge\n" {
+	if after, err := os.ReadFile(path); err != nil || string(after) != string(before)+"watchdogs: {}\n" {
 		t.Errorf("%v\n%s", err, after)
 	}
 	asRoot("bootstrap", "edge-1", "--fleet", "edge", "--pki", dir, "--out", out, "--grpc").exits(cli.ExitDone).
