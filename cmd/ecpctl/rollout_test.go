@@ -199,6 +199,8 @@ func TestPauseBesideAnotherJob(t *testing.T) {
 	p.run("", "rollout resume --fleet edge").exits(cli.ExitDone)
 	p.run("", "rollout pause --fleet edge").exits(cli.ExitDone)
 	p.run(clusterNamed("b"), applyToEdge+"--dry-run").exits(cli.ExitDone).complains("whose rollout is paused")
+	p.behind(tooLarge).writesNothing(clusterNamed("b")+endpointsDocument("b"), applyToEdge).exits(cli.ExitFailed).
+		complains("whose rollout is paused")
 	p.run(clusterNamed("b"), applyToEdge+"--force").exits(cli.ExitFailed).complains("revision 2 by", "ecpctl rollout resume --fleet edge")
 	p.run("", "rollout resume --fleet edge").exits(cli.ExitDone)
 	p.run(clusterNamed("b"), applyToEdge+"--strategy canary").exits(cli.ExitDone)

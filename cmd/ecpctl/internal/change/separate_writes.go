@@ -2,6 +2,7 @@ package change
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/client"
@@ -78,8 +79,14 @@ func prepare(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *P
 		return err
 	}
 	if missing || p.hasLive() {
-		if _, err := f.change(ctx, c, p, client.ChangeOptions{DryRun: true, Force: f.Force, Create: missing}); err != nil {
+		tried, err := f.change(ctx, c, p, client.ChangeOptions{DryRun: true, Force: f.Force, Create: missing})
+		if err != nil {
 			return err
+		}
+		for _, notice := range tried.Notices {
+			if notice.Code == wire.CodeRolloutUnfinished { // a dry run only reports this refusal
+				return fmt.Errorf("nothing was written: %s", cli.Clean(notice.Detail))
+			}
 		}
 	}
 	if !missing {
