@@ -134,6 +134,13 @@ func TestUnsupportedFieldsAreReported(t *testing.T) {
 	}
 }
 
+// forcedWarnings returns the warnings and notices of a forced dry run, as for documents that open a site.
+func (f *fleet) forcedWarnings(t *testing.T, documents string) string {
+	t.Helper()
+	changed := must(api.Change(t.Context(), f.name, f.update(documents), client.ChangeOptions{DryRun: true, Force: true}))
+	return fmt.Sprint(changed.Warnings, changed.Notices)
+}
+
 // dryRun tries documents with strict semantics. It returns the warnings and notices, or the reasons
 // for refusal.
 func (f *fleet) dryRun(t *testing.T, documents string) (warnings, refusal string) {

@@ -61,9 +61,10 @@ target: all#open` + policy("gateway", "Gateway/edge", 11) + policy("listener", "
 			{policy("a-second", "own", 1), "Conflicted: SecurityPolicy/default/route also targets"},
 			{policy("x", "own#absent", 1), "TargetNotFound"},
 			{"--- SecurityPolicy x\nmetadata: {annotations: {ecp.internal/invalid: held}}\ntarget: all", "held"},
+			{"--- SecurityPolicy x\ntarget: all\ncors: {}", "would_open"},
 		},
 		then: func(t *testing.T, f *fleet) {
-			if warnings, _ := f.dryRun(t, "--- SecurityPolicy x\ntarget: all\ncors: {}"); !strings.Contains(warnings, "lose its authorization") {
+			if warnings := f.forcedWarnings(t, "--- SecurityPolicy x\ntarget: all\ncors: {}"); !strings.Contains(warnings, "lose its authorization") {
 				t.Errorf("warnings: %s", warnings)
 			}
 		},

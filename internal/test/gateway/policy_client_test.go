@@ -228,7 +228,7 @@ func (policies) ClientCertificates() []scenario {
 		},
 		then: func(t *testing.T, f *fleet) {
 			f.explains(t, "https://x.test:81/", nil, "requires a client certificate")
-			if warnings, _ := f.dryRun(t, "--- ClientTrafficPolicy gateway\n"+validation("ca", "")+"\n--- ClientTrafficPolicy p83\ntarget: Gateway/edge#p83"); !strings.Contains(warnings, "lose its tls.clientValidation") {
+			if warnings := f.forcedWarnings(t, "--- ClientTrafficPolicy gateway\n"+validation("ca", "")+"\n--- ClientTrafficPolicy p83\ntarget: Gateway/edge#p83"); !strings.Contains(warnings, "lose its tls.clientValidation") {
 				t.Errorf("the warnings are %s", warnings)
 			}
 		},
