@@ -93,7 +93,6 @@ func TestIngressesFromFiles(t *testing.T) {
 	if !strings.Contains(out, "was not rolled back") || s.visit() != http.StatusServiceUnavailable {
 		t.Fatal(out)
 	}
-	outputHas(t, s.ecpctl(1, "", "rollback", "--fleet", "edge", "--to", "1"), "would_open")
-	s.ecpctl(0, "", "rollback", "--fleet", "edge", "--to", "1", "--wait", "--force")
+	s.ecpctl(0, "", "rollback", "--fleet", "edge", "--to", "1", "--wait")
 	testkit.Until(t, "the rollback repairs the site", func() bool { return s.visit() == http.StatusOK })
 }
