@@ -47,6 +47,11 @@ func TestStatusPrintsTheUndoOfASuspectedProtection(t *testing.T) {
 		if command == nil {
 			t.Fatalf("no command in %s", status.out)
 		}
+		if command[2] == "rollback" {
+			status.prints("needs --force")
+			p.run("", command[1]).exits(cli.ExitFailed).complains("would_open")
+			command[1] += " --force"
+		}
 		p.run("", command[1]).exits(cli.ExitDone)
 		p.run("", "status -o json").prints("undone").omits("critical")
 	}

@@ -3,6 +3,7 @@ package diagnose
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -83,8 +84,8 @@ func (t *tenantCheckup) adviseUndo(ctx context.Context, f *fsmpb.Fleet, suspects
 	fleet := f.GetName()
 	target := suspects.first - 1
 	if suspects.first == suspects.last && t.canRevert(ctx, fleet, suspects.first) {
-		effect = "the revert " + t.describeLosses(fleet, suspects.first, target)
-		return effect, t.ecpctl("revert", strconv.FormatUint(suspects.first, 10), "--fleet", fleet)
+		losses, _ := t.describeLosses(fleet, suspects.first, target)
+		return "the revert " + losses, t.ecpctl("revert", strconv.FormatUint(suspects.first, 10), "--fleet", fleet)
 	}
 	if _, inMemory := t.st.Revision(t.tenant, fleet, target); !inMemory && !t.st.Archive().GetEnabled() {
 		effect = fmt.Sprintf("revision %d is no longer kept, so apply the earlier configuration again, with any protections that you still need", target)
@@ -97,7 +98,12 @@ func (t *tenantCheckup) adviseUndo(ctx context.Context, f *fsmpb.Fleet, suspects
 	case later > 1:
 		effect += fmt.Sprintf("also undoes %d later revisions, and ", later)
 	}
-	effect += t.describeLosses(fleet, f.GetRevision(), target)
+	losses, opensSite := t.describeLosses(fleet, f.GetRevision(), target)
+	effect += losses
+	// The command never includes the flag, so that pasting it opens no site.
+	if opensSite && f.GetRevision() > suspects.first {
+		effect += "; it therefore needs --force"
+	}
 	return effect, t.ecpctl("rollback", "--fleet", fleet, "--to", strconv.FormatUint(target, 10))
 }
 
@@ -108,22 +114,23 @@ func (t *tenantCheckup) canRevert(ctx context.Context, fleet string, revision ui
 	return err == nil
 }
 
-// describeLosses says whether going from one revision to another removes a protection. The result begins
+// describeLosses says whether going from one revision to another removes a protection. The phrase begins
 // with a verb.
-func (t *tenantCheckup) describeLosses(fleet string, from, to uint64) string {
+func (t *tenantCheckup) describeLosses(fleet string, from, to uint64) (phrase string, opensSite bool) {
 	const unknown = "may remove a protection, so preview it with --dry-run"
 	before, hasBefore := t.st.Revision(t.tenant, fleet, from)
 	after, hasAfter := t.st.Revision(t.tenant, fleet, to)
 	if !hasBefore || !hasAfter {
-		return unknown
+		return unknown, false
 	}
 	switch losses := impact.LostProtections(before, after); {
 	case len(losses.Items) > 0:
-		return "removes a protection: " + oneOfMany(losses.Items[0].Phrase, len(losses.Items))
+		opensSite = slices.ContainsFunc(losses.Items, func(l impact.Loss) bool { return l.Kind.IsAccessControl() })
+		return "removes a protection: " + oneOfMany(losses.Items[0].Phrase, len(losses.Items)), opensSite
 	case losses.Incomplete != "":
-		return unknown
+		return unknown, false
 	case impact.Protects(after, before):
-		return "may weaken a protection, so preview it with --dry-run"
+		return "may weaken a protection, so preview it with --dry-run", false
 	}
-	return "removes no protection"
+	return "removes no protection", false
 }
