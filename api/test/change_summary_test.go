@@ -98,7 +98,9 @@ func TestSiteChangesNameAuthorAndTarget(t *testing.T) {
 	r.put(endpoints, `{"endpoints": [{"lb_endpoints": [{"endpoint": {"address":
 		{"socket_address": {"address": "10.0.0.5", "port_value": 80}}}}]}]}`).is(201)
 	r.put(endpoints, `{"endpoints": []}`).is(200)
-	r.delete(endpoints + "?force=true").is(200)
+	// The API empties a service that is in use, but a previous release has deleted such services.
+	deletion := &fsmpb.DeleteEndpoints{Tenant: "default", Service: "web", Force: true}
+	r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_DeleteEndpoints{DeleteEndpoints: deletion}})
 
 	var got []string
 	for _, c := range decoded[wire.Site](r.get(fleetPath+"/sites/shop.test"), 200).Changes {

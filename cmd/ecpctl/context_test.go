@@ -206,7 +206,7 @@ func TestOutputNamesTheContext(t *testing.T) {
 	typed(t, "whoami --server "+s).complains("cluster: "+who.ClusterID+"\n", "context: none ("+s)
 
 	typed(t, "endpoints delete web --force").complains("to roll back: ecpctl endpoints rollback web --to 1\n")
-	typed(t, "ECP_TENANT=other --context prod endpoints delete web --force").exits(cli.ExitFailed).complains(named)
+	typed(t, "ECP_TENANT=other --context prod endpoints delete missing --force").exits(cli.ExitFailed).complains(named)
 	typed(t, "endpoints rollback web").exits(cli.ExitDone)
 	typed(t, "ECP_TENANT=other --context prod endpoints delete web --force").
 		complains("to roll back: ecpctl --context prod endpoints rollback web --to 3\n")

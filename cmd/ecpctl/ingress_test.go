@@ -71,7 +71,8 @@ func TestApplyIngresses(t *testing.T) {
 	p.writesNothing(typo, apply+" --prune").exits(cli.ExitFailed).complains("stdin:1: the fleet has this Ingress")
 	p.writesNothing(shopIngress+base, apply+" --prune --skip-kind Ingress").exits(cli.ExitDone)
 	p.run("", "documents list --fleet edge").prints(listed.out)
-	p.run(shopIngress+base, apply+" --prune").exits(cli.ExitDone).prints("removed", "Ingress/default/admin")
+	p.writesNothing(shopIngress+base, apply+" --prune").exits(cli.ExitFailed).complains("would_open", "Ingress/default/admin")
+	p.run(shopIngress+base, apply+" --prune --force").exits(cli.ExitDone).prints("removed", "Ingress/default/admin")
 }
 
 func TestCommandsNameIngresses(t *testing.T) {

@@ -126,7 +126,7 @@ func TestFilesWithNULBytesAreRefused(t *testing.T) {
 			"bootstrap edge-1 --fleet edge --xds 127.0.0.1:1 --merge FILE",
 			"get fleets --token-file FILE",
 			"get fleets --ca FILE",
-			"certs revoke FILE",
+			"certificates revoke FILE",
 			"secrets put -f FILE",
 			"secrets put a --cert FILE --key FILE",
 			"secrets put a --from-file shop=FILE",
