@@ -209,6 +209,16 @@ func (t *transition) checkGrant(g *fsmpb.Grant) *Error {
 	return t.needTenant(g.Tenant)
 }
 
+// checkSameTenant refuses to replace a grant of another tenant; the cluster counts as one. Names are
+// global, so the caller may not know of that grant. It may not be allowed to either, so the refusal
+// does not name the tenant.
+func (t *transition) checkSameTenant(kind, name string, old, next *fsmpb.Grant) *Error {
+	if t.level < LevelSafeDefaults || old.Tenant == next.Tenant {
+		return nil
+	}
+	return Refusal(CodeNameTaken, "the %s %q already exists in another scope, so nothing was written; use another name", kind, name)
+}
+
 // storeBinding stores a binding, or deletes the one with the name if b is nil.
 func (t *transition) storeBinding(name string, b *fsmpb.Binding) {
 	access := *t.access
@@ -262,6 +272,11 @@ func (t *transition) putBinding(c *fsmpb.PutBinding) (*fsmpb.Result, *Error) {
 		return nil, err
 	}
 	old, exists := t.access.Binding(c.Name)
+	if exists && c.SameTenant {
+		if err := t.checkSameTenant("role binding", c.Name, old.Grant, c.Grant); err != nil {
+			return nil, err
+		}
+	}
 	if exists && old.Subject == c.Subject && old.Group == c.Group && old.Email == email && sameGrant(old.Grant, c.Grant) {
 		return unchanged(), nil
 	}
@@ -320,11 +335,16 @@ func (t *transition) putToken(c *fsmpb.PutToken) (*fsmpb.Result, *Error) {
 		tokens = values(t.access.tokensOf, scope(c.Grant.Tenant, ""), "")
 	}
 	for old := range tokens { // of the tree as it is now
-		if old.ExpiresAt != 0 && old.ExpiresAt <= t.stamp {
+		if t.hasExpired(old) {
 			t.storeToken(old.Name, nil)
 		}
 	}
 	old, exists := t.access.Token(c.Name)
+	if exists && c.SameTenant && !t.hasExpired(old) {
+		if err := t.checkSameTenant("token", c.Name, old.Grant, c.Grant); err != nil {
+			return nil, err
+		}
+	}
 	if !exists || t.level >= LevelBounds && old.Grant.Tenant != c.Grant.Tenant {
 		if err := t.full(t.access.tokens.Len(), t.UsedBy(c.Grant.Tenant).tokens, c.Grant, "tokens"); err != nil {
 			return nil, err
@@ -340,6 +360,10 @@ func (t *transition) putToken(c *fsmpb.PutToken) (*fsmpb.Result, *Error) {
 		Name: c.Name, Grant: c.Grant, ExpiresAt: c.ExpiresAt, Previous: t.previousToken(c.Name),
 	}}})
 	return &fsmpb.Result{Created: !exists}, nil
+}
+
+func (t *transition) hasExpired(k *fsmpb.Token) bool {
+	return k.ExpiresAt != 0 && k.ExpiresAt <= t.stamp
 }
 
 func (t *transition) revokeToken(c *fsmpb.RevokeToken) (*fsmpb.Result, *Error) {

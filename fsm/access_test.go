@@ -243,3 +243,36 @@ func TestOriginOfEvents(t *testing.T) {
 		}
 	}
 }
+
+func TestGrantOfAnotherTenant(t *testing.T) {
+	t.Parallel()
+	token := func(tenant string) *fsmpb.Command {
+		c := putToken("ci", 0, tenant)
+		c.GetPutToken().SameTenant = true
+		return c
+	}
+	binding := func(tenant string) *fsmpb.Command {
+		c := putBinding("ci", "cy", fsmpb.Grant_VIEWER, tenant, "")
+		c.GetPutBinding().SameTenant = true
+		return c
+	}
+	for _, put := range []func(string) *fsmpb.Command{token, binding} {
+		for _, move := range [][2]string{{"acme", "default"}, {"acme", ""}, {"", "acme"}} {
+			m := founded(t, fsm.LevelSafeDefaults)
+			m.ok(putTenant("acme"))
+			m.ok(put(move[0]))
+			m.refused(fsm.CodeNameTaken, put(move[1]))
+			m.ok(put(move[0]))
+
+			older := founded(t, fsm.LevelSafeDefaults-1)
+			older.ok(putTenant("acme"))
+			older.ok(put(move[0]))
+			older.ok(put(move[1]))
+		}
+	}
+
+	m := founded(t, fsm.LevelSafeDefaults)
+	m.ok(putTenant("acme"))
+	m.ok(putToken("ci", 1, "acme")) // expired long ago
+	m.ok(token("default"))
+}

@@ -41,6 +41,7 @@ const (
 	CodeProxyNotFound       Code = "proxy_not_found"
 	CodeBindingNotFound     Code = "binding_not_found"
 	CodeTokenNotFound       Code = "token_not_found"
+	CodeNameTaken           Code = "name_taken"    // by a token or binding of another tenant
 	CodeTokenExpired        Code = "token_expired" // a join token or a node invitation
 	CodeTokenUsed           Code = "token_used"
 	CodeAgentNotFound       Code = "agent_not_found"

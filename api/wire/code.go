@@ -89,6 +89,7 @@ const (
 	CodeEnrolmentDisabled   Code = "enrolment_disabled"    // the node cannot issue certificates to agents; start it with --pki-dir
 	CodeLoginDisabled       Code = "login_disabled"        // single sign-on is not configured; start the node with --oidc-issuer
 	CodeSecretTaken         Code = "secret_taken"          // a secret with this name belongs to other fleets
+	CodeNameTaken           Code = "name_taken"            // a token or role binding with this name belongs to another tenant, or to the cluster
 	CodeKeyMissing          Code = "key_missing"           // none of the node's keys can decrypt this version of the secret, or the backup's secrets
 	CodeProxyConnected      Code = "proxy_connected"       // a connected proxy cannot be deleted
 	CodeNodeNotFound        Code = "node_not_found"        // the node is not a member of the cluster
@@ -181,7 +182,7 @@ func (c Code) Status() int {
 		CodeForeignSnapshot, CodeUnsignedSnapshot, CodeQuotaExceeded, CodeSecretTaken, CodeKeyMissing, CodeHasSource,
 		CodeRegistrationFailed, CodeGeneratedResource, CodeEnrolmentDisabled, CodeLoginDisabled, CodeProfileRunning,
 		CodeMachinesNotReady, CodeUpgradeRunning, CodeNoUpgrade, CodeRolloutUnfinished,
-		CodeSiteEdited, CodeHostInUse, CodeWouldOpen, CodeWouldPrune, CodeOutsideOnly, CodeProviderMoved:
+		CodeSiteEdited, CodeHostInUse, CodeWouldOpen, CodeWouldPrune, CodeOutsideOnly, CodeProviderMoved, CodeNameTaken:
 		return http.StatusConflict
 	case CodeWrongNode:
 		return http.StatusMisdirectedRequest
