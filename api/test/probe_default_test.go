@@ -60,3 +60,31 @@ func TestControllersFleetTakesDeadBackend(t *testing.T) {
 	putAddresses(r, "web", "", "10.0.0.5:200").is(200)
 	r.post("/api/v1/tenants/default/apply", `{"endpoints":[`+assignmentOf("web", "10.0.0.5:1")+"]}").is(200)
 }
+
+func TestDryRunReportsDeadBackend(t *testing.T) {
+	t.Parallel()
+	r, backends := newProbingRig(t, `"service":"web"`)
+	putAddresses(r, "web", "", "10.0.0.5:200").is(201)
+	r.send(http.MethodPatch, fleetPath, `{"settings":{"probe":"refuse"}}`).is(200)
+	index := r.ledger.state().Index()
+	dead := "{" + targets("10.0.0.5:1") + "}"
+	endpoints := `{"endpoints":[` + assignmentOf("web", "10.0.0.6:1") + "]}"
+
+	newSite := `{"tls":{"mode":"none"},` + targets("10.0.0.6:1") + "}"
+	r.send(http.MethodPatch, fleetPath+"/sites/new.example.com?dry_run=true&probe=report", newSite).is(200)
+	r.send(http.MethodPatch, exposedPath+"?dry_run=true", dead, withReview...).findsNothing()
+	r.post("/api/v1/tenants/default/diff?probe=report", endpoints).refused(wire.CodeInvalidParameter)
+	if requests := backends.take(); requests != nil {
+		t.Errorf("the proxy has sent %q", requests)
+	}
+
+	for _, mode := range []string{wire.ProbeReport, wire.ProbeWait, wire.ProbeRefuse, wire.ProbeRecheck} {
+		query := "?dry_run=true&probe=" + mode
+		r.send(http.MethodPatch, exposedPath+query, dead, withReview...).is(200).finds(wire.CodeBackendUnreachable)
+		r.post("/api/v1/tenants/default/apply"+query, endpoints, withReview...).is(200).finds(wire.CodeBackendUnreachable)
+		r.send(http.MethodPatch, exposedPath+query, "{"+targets("10.0.0.7:200")+"}", withReview...).findsNothing()
+	}
+	if r.ledger.state().Index() != index {
+		t.Error("a dry run has written something")
+	}
+}

@@ -269,7 +269,7 @@ func TestPassedProbeIsDescribed(t *testing.T) {
 func TestWritesThatSendNoProbe(t *testing.T) {
 	t.Parallel()
 	r, backends := newProbingRig(t, targets("10.0.0.5:200"))
-	for i, query := range []string{"?probe=off", "?force=true", "?probe=refuse&force=true", "?dry_run=true", "?probe=refuse&dry_run=true"} {
+	for i, query := range []string{"?probe=off", "?force=true", "?probe=refuse&force=true", "?dry_run=true", "?probe=off&dry_run=true"} {
 		r.patchSite(query, "{"+targets(fmt.Sprintf("10.0.1.%d:1", i))+"}").is(200)
 	}
 	r.patchSite("?probe=refuse", `{"strategy":"now",`+targets("10.0.0.6:1")+"}").is(200)

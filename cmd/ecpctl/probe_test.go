@@ -280,3 +280,64 @@ func TestProbeSetting(t *testing.T) {
 	}
 	p.writesNothing("", "create fleet a --probe wait").exits(cli.ExitUsage)
 }
+
+// recordingProbes returns a pipeline that lists the probe modes of a command's requests. It refuses those
+// whose path has the suffix dead, if their mode asks for that.
+func (p pipeline) recordingProbes(dead string) (_ pipeline, modes func() string) {
+	var mu sync.Mutex
+	var seen []string
+	recording := p.behind(func(r *http.Request) wire.Code {
+		mode := r.URL.Query().Get("probe")
+		if mode == "" {
+			return ""
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		seen = append(seen, mode)
+		if mode == wire.ProbeWait && strings.HasSuffix(r.URL.Path, dead) {
+			return wire.CodeBackendUnreachable
+		}
+		return ""
+	})
+	return recording, func() string {
+		mu.Lock()
+		defer mu.Unlock()
+		return strings.Join(seen, " ")
+	}
+}
+
+func TestOnlyDryRunsProbeWithoutWriting(t *testing.T) {
+	t.Parallel()
+	p, _, next := stableSite(t)
+	p.run("", "expose a.test 127.0.0.1:80 --no-tls --fleet edge").exits(cli.ExitDone)
+	const sites = "sites: {a.test: {targets: '127.0.0.1:81', no-tls: true}}"
+	for _, c := range []struct{ stdin, line, want string }{
+		{next, "apply -f - --dry-run", wire.ProbeReport},
+		{sites, "sites apply -f - --dry-run", wire.ProbeReport},
+		{"", "expose a.test 127.0.0.1:81 --dry-run", wire.ProbeReport},
+		{"", "revert 2 --dry-run --force", wire.ProbeReport},
+		{next, "apply -f - --dry-run --no-probe", ""},
+		{next, "diff -f -", ""},
+		{sites, "sites diff -f -", ""},
+	} {
+		recording, modes := p.recordingProbes("none")
+		recording.writesNothing(c.stdin, c.line+" --fleet edge").exits(cli.ExitDone)
+		if got := modes(); got != c.want {
+			t.Errorf("%s: the modes are %q, want %q", c.line, got, c.want)
+		}
+	}
+}
+
+func TestEachPartOfALargeInputCanBeRefused(t *testing.T) {
+	t.Parallel()
+	for dead, want := range map[string]string{"/endpoints/web": "wait", "/changes": "wait wait"} {
+		p, _, next := stableSite(t)
+		recording, modes := p.recordingProbes(dead)
+		recording.behind(tooLarge).run(next, applyToEdge).exits(cli.ExitFailed).
+			complains("not applied", "--no-probe").omits("revision 2").omits("Nothing was written")
+		if got := modes(); got != want {
+			t.Errorf("%s: the modes are %q, want %q", dead, got, want)
+		}
+		recording.behind(tooLarge).run(next, applyToEdge+" --no-probe").exits(cli.ExitDone).prints("revision 2")
+	}
+}

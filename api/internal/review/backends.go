@@ -60,6 +60,7 @@ func (r *Review) planProbes(context.Context) ([]wire.FieldError, error) {
 		p.plan = preflight.ForChange(change, preflight.MaxRequests/len(fleets))
 		switch {
 		case p.plan == nil:
+		case r.intent.DryRun && !p.plan.MayFindDown(): // a new site's backend often starts later
 		case p.mayRefuse():
 			r.early = append(r.early, p)
 		case r.wantsProbeNotices():

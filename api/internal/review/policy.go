@@ -144,8 +144,12 @@ func unlessNamed(r *Review) action {
 func byProbeMode(r *Review) action {
 	in := r.intent
 	switch {
-	case in.DryRun, in.Urgent, r.change.Fleet == "" && len(r.change.Services) == 0:
+	case in.Urgent, r.change.Fleet == "" && len(r.change.Services) == 0:
 		return skip
+	case in.DryRun && (in.Probe == "" || in.Probe == wire.ProbeOff):
+		return skip // the console previews a form while it is being filled in
+	case in.DryRun:
+		return report
 	case r.probeMayRefuse():
 		return enforce
 	case in.heedsProbeMode() && in.Probe != "":

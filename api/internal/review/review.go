@@ -187,8 +187,13 @@ func (r *Review) Report(ctx context.Context) {
 	}
 }
 
-// Probe runs the probes whose findings are only notices, and shares the results of all.
+// Probe runs the probes whose findings are only notices, and shares the results of all. A dry run waits
+// as long as a refusal would, and shares nothing, because no site has its backends.
 func (r *Review) Probe(ctx context.Context) {
+	if r.intent.DryRun {
+		r.runProbes(ctx, r.late, probe.MaxTime)
+		return
+	}
 	r.runProbes(ctx, r.late, maxReportWait)
 	r.late = nil
 	for _, p := range r.finished {

@@ -36,7 +36,7 @@ type Flags struct {
 	failOnNotice bool
 	atomic       bool
 	noProbe      bool
-	inParts      bool   // the plan is written in several requests
+	lacksService bool   // some endpoints can be written only after the change set
 	diff         bool   // the dry run is for "ecpctl diff", which viewers may run
 	exitCode     bool   // of "ecpctl diff"
 	RollbackTo   uint64 // the revision that a rollback restores

@@ -11,7 +11,7 @@ import (
 
 // Preview returns what applying a plan would do, and writes nothing.
 func Preview(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *Plan) (*wire.Applied, error) {
-	o := client.ChangeOptions{DryRun: true, Force: f.Force, Content: f.DryRun, Create: true}
+	o := client.ChangeOptions{DryRun: true, Force: f.Force, Content: f.DryRun, Create: true, Probe: f.PreviewProbe()}
 	o.OmitGenerated = f.DryRun && env.WantsTable() // a table only counts them
 	send := c.Apply
 	if f.diff {
@@ -19,6 +19,7 @@ func Preview(ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *P
 	}
 	tried, err := p.send(ctx, send, f.Fleet, f.changeSetIfAny(p), o)
 	if client.CodeOf(err) == wire.CodeBodyTooLarge {
+		o.Probe = "" // a diff has no such parameter
 		return f.previewInParts(ctx, c, p, o)
 	}
 	return tried, err

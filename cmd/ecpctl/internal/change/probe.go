@@ -86,18 +86,27 @@ func adviseOnRefusal(env *cli.Env, err error) {
 func (f *Flags) probeMode(env *cli.Env) string {
 	switch {
 	case f.DryRun:
-		return ""
+		return f.PreviewProbe()
 	case f.noProbe:
 		return wire.ProbeOff
 	case f.Force, f.Strategy == "now": // the node writes first, and then reports
 		return ""
-	case f.inParts: // a refusal would leave the plan incomplete
+	case f.lacksService: // a probe would take it for a backend that is down
 		return wire.ProbeReport
 	case env.IsInteractive():
 		return wire.ProbeRefuse
 	default:
 		return wire.ProbeWait
 	}
+}
+
+// PreviewProbe returns the parameter for a dry run. Only --dry-run probes: a diff is open to viewers, and
+// the preview before a write would probe twice.
+func (f *Flags) PreviewProbe() string {
+	if !f.DryRun || f.diff || f.noProbe {
+		return ""
+	}
+	return wire.ProbeReport
 }
 
 // waitsForBackends reports whether even a person would rather wait for a backend than be asked.

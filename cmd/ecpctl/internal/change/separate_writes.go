@@ -13,11 +13,10 @@ import (
 
 // writeSequence writes the parts of a plan that exceeds the request limit one by one, and records
 // them in done. It skips the endpoints that the preview found unchanged, because writing them would
-// require a permission.
+// require a permission. Each part is probed against the parts before it, as the proxies will serve it.
 func writeSequence(
 	ctx context.Context, env *cli.Env, c *client.Client, f *Flags, p *Plan, tried *wire.Applied, done *Result,
 ) error {
-	f.inParts = true
 	if err := refuseFollowed(ctx, c, p.Endpoints); err != nil {
 		return err
 	}
@@ -60,6 +59,7 @@ func writeSequence(
 	if !f.HasChangeSet(p) {
 		return nil
 	}
+	f.lacksService = len(later) > 0
 	err := f.Probed(ctx, env, func(probe string) (err error) {
 		done.Change, err = f.change(ctx, c, p, client.ChangeOptions{Force: f.Force, Probe: probe})
 		return err

@@ -99,6 +99,9 @@ func (r *setRun) send(ctx context.Context, set wire.SiteSet, o client.ChangeOpti
 // preview prints what the file would change.
 func (r *setRun) preview(ctx context.Context) error {
 	options := client.ChangeOptions{DryRun: true, Content: !r.WantsTable()}
+	if !r.f.diff {
+		options.Probe = r.f.PreviewProbe()
+	}
 	tried, err := r.send(ctx, r.file.Set, options)
 	if refusal := err; r.f.diff && !r.f.Force && (isSafetyCheck(refusal) || cli.OpensSite(refusal)) {
 		// Like "ecpctl diff", this shows the difference although applying it needs --force.
