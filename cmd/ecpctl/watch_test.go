@@ -154,3 +154,59 @@ func TestUnwatchedWriteSaysSo(t *testing.T) {
 	})
 	broken.run(next, "apply -f - --fleet edge").exits(cli.ExitDone).complains("cannot check whether the proxies accept revision 2")
 }
+
+func TestRejectionFailsAWriteThatIsHeld(t *testing.T) {
+	t.Parallel()
+	p, _, bad := stableSite(t)
+	file := write(t, map[string]string{"strategy.yaml": "{steps: [{percent: 100}], on_failure: hold}"}) + "/strategy.yaml"
+	p.run("", "create fleet edge --strategy-file "+file).exits(cli.ExitDone)
+	reject := func() {
+		verdict := &fsmpb.RolloutVerdict{
+			Tenant: "default", Fleet: "edge", To: 2, Action: fsmpb.RolloutVerdict_FAIL,
+			Proxies: 2, Rejected: 1, Proxy: "p1", Reason: "as the test wants",
+		}
+		step := &fsmpb.StepRollouts{Verdicts: []*fsmpb.RolloutVerdict{verdict}}
+		p.node.apply(t, &fsmpb.Command{By: "rollout", Op: &fsmpb.Command_StepRollouts{StepRollouts: step}})
+	}
+	p.at("/rollout", reject).run(bad, applyToEdge).exits(cli.ExitRejected).
+		complains("the rollout of revision 2 is paused", "as the test wants")
+	p.run(bad, "diff -f - --fleet edge --exit-code").exits(cli.ExitDone) // the held revision keeps its endpoints
+}
+
+func TestProxyWithoutANodeDelaysNoWrite(t *testing.T) {
+	t.Parallel()
+	p, _, next := stableSite(t)
+	p.node.mu.Lock()
+	p.node.proxies = p.node.proxies[:1]
+	p.node.mu.Unlock()
+	p, looks := p.countingLooks()
+	p.run(next, applyToEdge).exits(cli.ExitDone).complains("1 of 2", "such as p2, waiting for a report of node cp-0")
+	if n := looks.Load(); n > 11 { // they are at least 100 ms apart
+		t.Errorf("the write read the rollout %d times", n)
+	}
+}
+
+func TestQueuedWriteSaysSo(t *testing.T) {
+	t.Parallel()
+	const fleet, reason = "GET /tenants/default/fleets/edge", "queued behind revision 12, which is at step 1 of 2"
+	s := newCanned(t)
+	s.on(applyRequest, http.StatusCreated, wire.Applied{Change: addedWeb()})
+	s.on(fleet, http.StatusOK, wire.Fleet{Name: "edge", Revision: 13, Connected: 2})
+	status := wire.FleetStatus{Revision: 13}
+	status.Proxies.Connected = 2
+	status.Proxies.Pending = 2
+	s.on(fleet+"/status", http.StatusOK, status)
+	var looks atomic.Int32
+	s.onFunc(fleet+"/rollout", func(w http.ResponseWriter, _ *http.Request, _ []byte) {
+		looks.Add(1)
+		reply(w, http.StatusOK, wire.Rollout{
+			To: 13, State: wire.RolloutProgressing, QueuedBehind: 12, Reason: reason,
+			Step: 1, Steps: []wire.RolloutStep{{}, {Proxies: 2}},
+		})
+	})
+	ecpctl(t, s.url, oneCluster, strings.Fields(applyToEdge)...).exits(cli.ExitDone).
+		complains("revision 13: 0 of 2 connected proxies synced; " + reason)
+	if n := looks.Load(); n != 1 {
+		t.Errorf("the write read the rollout %d times", n)
+	}
+}
