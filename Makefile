@@ -359,7 +359,7 @@ generate-check: ## Check that the generated files are up to date
 manifests: $(HELM) ## Copy the alert rules into the Helm chart and render deploy/k8s from it
 	@rm -rf deploy/helm/envoy-control/files/rules
 	@if [[ -d deploy/monitoring/rules ]]; then cp -r deploy/monitoring/rules deploy/helm/envoy-control/files/rules; fi
-	@HELM=$(HELM) deploy/helm/render.sh deploy/k8s
+	@HELM=$(HELM) deploy/helm/render.sh deploy
 	@ECP_GENERATE=1 $(GO_TEST) $(FULL) -run Released ./internal/test/files
 
 .PHONY: deploy-check

@@ -48,6 +48,9 @@ func keySecrets() []keySecret {
 type keyCreator struct {
 	name, namespace, trustDomain, kubeconfig string
 	suffixes                                 []string
+	// peerTLS and selfIssued are the settings that the release is about to get.
+	peerTLS    string
+	selfIssued bool
 
 	client dynamic.Interface
 }
@@ -66,9 +69,9 @@ not exist yet. An existing Secret is never changed.
   NAME-nodes      the node CA
   NAME-enrolment  the proxy CA
 
-If NAME-keys is missing but the volume claim data-NAME-0 exists, nothing is created,
-because a new key could not decrypt the data. The Helm chart runs this command if
-generateKeys is true; see docs/deploy/helm.md.`,
+Nothing is created if the nodes already use a missing Secret, if NAME-keys is missing
+while a volume has data, or if --peer-tls or --self-issued would cut off the running
+nodes. The Helm chart runs this command; see docs/deploy/helm.md.`,
 		Example: `  envoy-control-plane create-keys --namespace envoy-control --name envoy-control --secrets secrets,keys`,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return k.run(cmd.Context(), cmd.OutOrStdout()) },
@@ -78,6 +81,8 @@ generateKeys is true; see docs/deploy/helm.md.`,
 	flags.StringSliceVar(&k.suffixes, "secrets", nil, "Secrets to create: secrets, keys, gossip, nodes or enrolment (required)")
 	flags.StringVar(&k.namespace, "namespace", "", "namespace of the release (default: as for kubectl, or the pod's)")
 	flags.StringVar(&k.trustDomain, "trust-domain", pki.DefaultTrustDomain, "SPIFFE trust domain of new CAs")
+	flags.StringVar(&k.peerTLS, "peer-tls", "off", "the nodes' next TLS mode; dial and only are refused if they run without TLS")
+	flags.BoolVar(&k.selfIssued, "self-issued", false, "the nodes will issue their own certificates; refused if they use cert-manager")
 	flags.StringVar(&k.kubeconfig, "kubeconfig", "", "kubeconfig file (default: as for kubectl, or the pod's service account)")
 	return cmd
 }
@@ -91,6 +96,9 @@ func (k *keyCreator) run(ctx context.Context, out io.Writer) error {
 		if !slices.ContainsFunc(keySecrets(), func(s keySecret) bool { return s.suffix == suffix }) {
 			return config.UsageError{Err: fmt.Errorf("--secrets must list secrets, keys, gossip, nodes or enrolment, not %q", suffix)}
 		}
+	}
+	if !slices.Contains([]string{"off", "accept", "dial", "only"}, k.peerTLS) {
+		return config.UsageError{Err: fmt.Errorf("--peer-tls must be off, accept, dial or only, not %q", k.peerTLS)}
 	}
 	if err := k.connect(); err != nil {
 		return config.UsageError{Err: err}
@@ -136,6 +144,13 @@ func (k *keyCreator) resource(name string) dynamic.ResourceInterface {
 // findMissing makes every check before anything is created, so that a refusal leaves no new Secret
 // in the way of a backup.
 func (k *keyCreator) findMissing(ctx context.Context) ([]keySecret, error) {
+	installed, err := k.readInstallation(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := k.checkNoSwitch(installed); err != nil {
+		return nil, config.UsageError{Err: err}
+	}
 	var missing []keySecret
 	for _, s := range keySecrets() {
 		if !slices.Contains(k.suffixes, s.suffix) {
@@ -157,27 +172,12 @@ func (k *keyCreator) findMissing(ctx context.Context) ([]keySecret, error) {
 			}
 		}
 	}
-	if slices.ContainsFunc(missing, func(s keySecret) bool { return s.suffix == encryptionKeySuffix }) {
-		return missing, k.checkNoData(ctx)
+	for _, s := range missing {
+		if err := k.checkNotLost(installed, s); err != nil {
+			return nil, config.UsageError{Err: err}
+		}
 	}
 	return missing, nil
-}
-
-func (k *keyCreator) checkNoData(ctx context.Context) error {
-	claim := "data-" + k.name + "-0"
-	_, err := k.resource("persistentvolumeclaims").Get(ctx, claim, metav1.GetOptions{})
-	if apierrors.IsNotFound(err) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("read the volume claim %s: %w", claim, err)
-	}
-	return config.UsageError{Err: fmt.Errorf(`the volume claim %[1]s exists, but the Secret %[2]s-keys does not, and a new key cannot decrypt stored secrets
-Restore the Secret from your backup, and try again:
-  kubectl -n %[3]s create -f BACKUP
-If the cluster never had this key, or you will store all its secrets again, create one:
-  kubectl -n %[3]s create secret generic %[2]s-keys --from-literal=keys="$(openssl rand -base64 32)"
-  kubectl -n %[3]s label secret %[2]s-keys ecp.internal/generated-by=%[2]s`, claim, k.name, k.namespace)}
 }
 
 // create gives the Secret no owner, so that it outlives the release, as the volumes do. Its type

@@ -16,7 +16,7 @@ metadata:
     app.kubernetes.io/instance: envoy-control
     app.kubernetes.io/component: node
 data:
-  bootstrap.yaml: |
+  bootstrap-tls.yaml: |
     node:
       client_features: [xds.config.supports-resource-ttl, xds.config.resource-in-sotw]
       metadata: {live_metrics_only: true}
@@ -75,6 +75,19 @@ data:
               explicit_http_config:
                 http2_protocol_options:
                   connection_keepalive: {interval: 10s, timeout: 5s}
+          transport_socket:
+            name: envoy.transport_sockets.tls
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
+              common_tls_context:
+                alpn_protocols: [h2]
+                tls_params: {tls_minimum_protocol_version: TLSv1_3, tls_maximum_protocol_version: TLSv1_3}
+                tls_certificate_sds_secret_configs:
+                  - name: certificate
+                    sds_config: {path_config_source: {path: /etc/envoy/certificate.yaml}, resource_api_version: V3}
+                validation_context_sds_secret_config:
+                  name: authority
+                  sds_config: {path_config_source: {path: /etc/envoy/authority.yaml}, resource_api_version: V3}
           load_assignment:
             cluster_name: envoy_control_plane
             endpoints:
@@ -82,3 +95,21 @@ data:
                   - endpoint:
                       address:
                         socket_address: {address: api-server.envoy-control.svc, port_value: 18000}
+  certificate.yaml: |
+    resources:
+      - "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret
+        name: certificate
+        tls_certificate:
+          certificate_chain: {filename: /run/envoy/certificate/tls.crt}
+          private_key: {filename: /run/envoy/certificate/tls.key}
+          watched_directory: {path: /run/envoy/certificate}
+  authority.yaml: |
+    resources:
+      - "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret
+        name: authority
+        validation_context:
+          trusted_ca: {filename: /run/envoy/authority/ca.crt}
+          watched_directory: {path: /run/envoy/authority}
+          # Without this, any certificate from the CA would be accepted.
+          match_typed_subject_alt_names:
+            - {san_type: URI, matcher: {prefix: "spiffe://ecp.internal/node/"}}

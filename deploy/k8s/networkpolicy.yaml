@@ -79,6 +79,8 @@ spec:
         - {protocol: TCP, port: dns-tcp}
     - ports:
         - {protocol: TCP, port: 5432}
+    - ports:
+        - {protocol: TCP, port: 443}
 ---
 # The chart's own jobs, which call the nodes.
 apiVersion: networking.k8s.io/v1

@@ -33,7 +33,6 @@ spec:
     - name: grpc-xds
       port: 18000
       targetPort: grpc-xds
-      appProtocol: kubernetes.io/h2c
 ---
 # The REST API, and metrics for scrapers that discover targets by Service.
 apiVersion: v1
@@ -83,4 +82,3 @@ spec:
     - name: grpc-xds
       port: 18000
       targetPort: grpc-xds
-      appProtocol: kubernetes.io/h2c

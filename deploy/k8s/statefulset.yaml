@@ -31,9 +31,11 @@ spec:
         app.kubernetes.io/name: envoy-control
         app.kubernetes.io/instance: envoy-control
         app.kubernetes.io/component: node
+        # Network policies open the xDS port to other namespaces only on pods that require mTLS.
+        envoy-control/xds-tls: only
       annotations:
         # Settings are read at startup, so a change must restart the pods.
-        checksum/config: 0d51a4082c329abd44f565056cca67ac0929abeb67ac3e7412986ace8f0c4f1f
+        checksum/config: c141719d645cabe56c422b9292b8f4c7c6a12dbf3a10a8211d7fc1c192b871b7
         prometheus.io/scrape: "true"
         prometheus.io/port: "9090"
     spec:
@@ -111,7 +113,7 @@ spec:
             httpGet:
               path: /health
               port: http
-              scheme: HTTP
+              scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 60
@@ -119,7 +121,7 @@ spec:
             httpGet:
               path: /health
               port: http
-              scheme: HTTP
+              scheme: HTTPS
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
@@ -127,7 +129,7 @@ spec:
             httpGet:
               path: /ready
               port: http
-              scheme: HTTP
+              scheme: HTTPS
             periodSeconds: 5
             timeoutSeconds: 2
             failureThreshold: 2
@@ -153,6 +155,45 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
+            - name: keys
+              mountPath: /etc/envoy-control/keys
+              readOnly: true
+            - name: identity
+              mountPath: /etc/envoy-control/identity
+              readOnly: true
+            - name: enrolment
+              mountPath: /etc/envoy-control/enrolment
+              readOnly: true
+      volumes:
+        - name: keys
+          secret:
+            secretName: api-server-keys
+            defaultMode: 0440
+        # The CA certificates, without their private keys, and the gossip keys.
+        - name: identity
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: api-server-nodes
+                  items: [{key: ca.crt, path: nodes.crt}]
+              - secret:
+                  name: api-server-gossip
+                  items: [{key: keys, path: gossip-keys}]
+        # The CA for enrolled proxies, and the node CA with its key.
+        - name: enrolment
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: api-server-nodes
+                  items: [{key: ca.crt, path: nodes.crt}]
+              - secret:
+                  name: api-server-nodes
+                  items: [{key: ca.key, path: nodes.key}]
+              - secret:
+                  name: api-server-enrolment
+                  items: [{key: proxies.crt, path: proxies.crt}, {key: proxies.key, path: proxies.key}]
   volumeClaimTemplates:
     - metadata:
         name: data

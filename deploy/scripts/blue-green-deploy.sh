@@ -33,8 +33,13 @@
 #
 # Kubernetes example: two releases in one namespace, behind your own Service that selects on
 # app.kubernetes.io/instance. A Secret holds at most 1 MiB; a larger snapshot needs a volume.
+# Green shares blue's keys and CAs, so that it can decrypt the snapshot and the proxies trust it. If
+# blue has no TLS, pass values-plaintext.yaml, and name only the Secrets that blue has.
 #   --start 'kubectl -n envoy-control create secret generic seed --from-file="$SNAPSHOT" &&
 #            helm -n envoy-control install green deploy/helm/envoy-control --set existingSecret=envoy-control-secrets \
+#              --set secretsKey.existingSecret=envoy-control-keys,enrolment.existingSecret=envoy-control-enrolment \
+#              --set identity.authorities.nodes.name=envoy-control-nodes,identity.gossipSecret=envoy-control-gossip \
+#              --set "identity.restHosts={front.envoy-control.svc}" \
 #              --set-string "config.RESTORE=/seed/${SNAPSHOT##*/},config.FROM_CLUSTER=$FROM_CLUSTER" \
 #              --set "extraVolumes[0].name=seed,extraVolumes[0].secret.secretName=seed" \
 #              --set "extraVolumeMounts[0].name=seed,extraVolumeMounts[0].mountPath=/seed"'

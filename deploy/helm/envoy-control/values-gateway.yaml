@@ -1,5 +1,6 @@
 # Runs Envoy proxies for every Gateway of the class "ecp", with generated keys and mTLS. Install the
 # Gateway API CRDs first. See docs/kubernetes/quickstart.md, and SECURITY.md for the controller's permissions.
+# The first five values repeat the defaults, for upgrades with --reuse-values.
 generateKeys: true
 identity:
   enabled: true

@@ -28,7 +28,7 @@ existingSecret: ""
 # Run a Job before each installation and upgrade that creates the Secrets NAME-secrets,
 # NAME-keys, NAME-gossip, NAME-nodes and NAME-enrolment if they are needed and missing. It
 # never changes a Secret, and creates none that these values name. See docs/deploy/helm.md.
-generateKeys: false
+generateKeys: true
 
 # Number of Raft voters: 3 tolerate one failure, 5 tolerate two. The pods with the lowest ordinals
 # bootstrap the cluster and vote. Other pods serve xDS, REST and local reads as non-voters, so
@@ -73,14 +73,13 @@ secretsKey:
 # Mutual TLS (mTLS) for nodes and proxies, with self-issued certificates or
 # those of cert-manager and its csi-driver (see docs/deploy/helm.md).
 identity:
-  # If false, any client that the network policies admit can join the cluster, or impersonate a
-  # proxy and read its private keys.
-  enabled: false
+  # To disable mTLS, pass values-plaintext.yaml.
+  enabled: true
   # Each node issues its own certificate from the CA in authorities.nodes, which must be a Secret
   # with "ca.crt" and "ca.key". Requires enabled, restTLS and enrolment.enabled. issuer and duration
-  # do not apply, and authorities.proxies is an optional CA besides the enrolment CA. A release that
-  # uses cert-manager cannot switch.
-  selfIssued: false
+  # do not apply, and authorities.proxies is an optional CA besides the enrolment CA. Set to false
+  # for cert-manager; a release that uses it cannot switch.
+  selfIssued: true
   # SPIFFE trust domain in the certificates. Use a different one for each cluster.
   trustDomain: ecp.internal
   # TLS between nodes. To enable it on an existing release, step through accept, dial and only, with
@@ -91,7 +90,8 @@ identity:
   xdsTLS: only
   # Serve the REST API over HTTPS with the node certificates, which cover the Service name, the pod
   # names and restHosts. Before setting "enabled" to false, disable this in a separate upgrade.
-  restTLS: false
+  # An HTTPRoute, or an Ingress of a class other than nginx, must be told to use HTTPS.
+  restTLS: true
   restHosts: []
   # Issuer or ClusterIssuer of the node certificates. It must not issue any other certificates.
   # Default: NAME-nodes.
@@ -112,7 +112,7 @@ identity:
 # identity.xdsTLS other than "off". Existing proxies and their certificates keep working. See
 # docs/deploy/helm.md for setup.
 enrolment:
-  enabled: false
+  enabled: true
   # Secret with the CA that signs the enrolled proxies' certificates (keys "proxies.crt" and
   # "proxies.key", from "envoy-control-plane ca init"). Default: NAME-enrolment.
   existingSecret: ""

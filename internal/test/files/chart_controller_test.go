@@ -68,7 +68,7 @@ func TestChartControllerCredentials(t *testing.T) {
 		"gatewayController.tokenSecret=my-own": nil,
 		"config.INSECURE=true":                 nil,
 	} {
-		pod := controllerPod(t, render(t, defaultValues, withController, set))
+		pod := controllerPod(t, render(t, plaintextValues, withController, set))
 		var signers []string
 		for _, c := range containers(&pod) {
 			if len(c.EnvFrom) > 0 || slices.ContainsFunc(c.Env, func(v corev1.EnvVar) bool { return v.Name == "JWT_SECRET" }) {

@@ -137,6 +137,7 @@ func TestChartChangesPeerTLSInSteps(t *testing.T) {
 		{from: "only", to: "dial"},
 		{from: "only", to: "only", revision: "old"},
 		{from: "off", to: "only", refused: "more than one step away"},
+		{from: "off", to: "only", refused: "values-plaintext.yaml"},
 		{from: "off", to: "dial", refused: "Also set identity.xdsTLS=accept"},
 		{from: "only", to: "accept", refused: "more than one step away"},
 		{from: "accept", to: "dial", revision: "old", refused: "has not finished"},

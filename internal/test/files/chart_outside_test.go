@@ -117,7 +117,7 @@ func TestChartLetsNodesOut(t *testing.T) {
 	if rules := out(helmCases + "identity.yaml"); !slices.Contains(rules, " TCP 443") {
 		t.Errorf("the nodes do not reach Let's Encrypt: %q", rules)
 	}
-	if rules := out(helmCases + "default.yaml"); slices.Contains(rules, " TCP 443") {
+	if rules := out(plaintextValues); slices.Contains(rules, " TCP 443") {
 		t.Errorf("nodes without a key for secrets order no certificates, but reach %q", rules)
 	}
 }

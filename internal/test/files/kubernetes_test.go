@@ -38,7 +38,7 @@ func files(t *testing.T, dir string) map[string]string {
 	return out
 }
 
-// TestManifestsAreTheCharts: deploy/k8s equals the output of `make manifests`.
+// TestManifestsAreTheCharts: deploy/k8s and deploy/k8s-plaintext equal the output of `make manifests`.
 func TestManifestsAreTheCharts(t *testing.T) {
 	path, err := helm()
 	if err != nil {
@@ -50,14 +50,16 @@ func TestManifestsAreTheCharts(t *testing.T) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	want, have := files(t, dir), files(t, "k8s")
-	for name := range with(want, have) {
-		if have[name] != want[name] {
-			t.Errorf("k8s/%s differs from the rendered chart: run make manifests, and commit", name)
+	for _, variant := range []string{"k8s", "k8s-plaintext"} {
+		want, have := files(t, filepath.Join(dir, variant)), files(t, variant)
+		for name := range with(want, have) {
+			if have[name] != want[name] {
+				t.Errorf("%s/%s differs from the rendered chart: run make manifests, and commit", variant, name)
+			}
 		}
-	}
-	if len(want) < 10 {
-		t.Errorf("the chart renders only %v", slices.Sorted(maps.Keys(want)))
+		if len(want) < 10 {
+			t.Errorf("the chart renders only %v", slices.Sorted(maps.Keys(want)))
+		}
 	}
 }
 

@@ -58,6 +58,6 @@ done
 
 # Never contact a cluster, regardless of the kubectl configuration.
 env -u KUBERNETES_SERVICE_HOST KUBECONFIG=/dev/null "$KUBECTL_VALIDATE" --version "$schemas" \
-  "$work"/*.yaml deploy/k8s/[!k]*.yaml deploy/k8s/example/*.yaml
+  "$work"/*.yaml deploy/k8s{,-plaintext}/[!k]*.yaml deploy/k8s/example/*.yaml
 "$KUBE_SCORE" score --kubernetes-version "v$schemas" --output-format ci "${ignored[@]}" "$work"/*.yaml | { grep -v '^\[\(OK\|SKIPPED\)\]' || true; }
 exit "$failed"

@@ -16,7 +16,10 @@ import (
 	"github.com/org/envoy-control-plane/internal/test/short"
 )
 
-const release = "envoy-control"
+const (
+	release         = "envoy-control"
+	plaintextValues = "deploy/helm/envoy-control/values-plaintext.yaml"
+)
 
 // TestChart: the server accepts the rendered chart for each file of values, with
 // hooks and tests. Helm installs, tests, upgrades and removes it. Two files also get
@@ -110,11 +113,16 @@ func (c chart) upgradeAndRollBack(t *testing.T) {
 // installed installs the chart into a restricted namespace that has the secret.
 func (c chart) installed(t *testing.T, more ...string) {
 	t.Helper()
+	c.prepare(t)
+	c.apply(t, "install", more...)
+}
+
+func (c chart) prepare(t *testing.T) {
+	t.Helper()
 	cleared(t, c.namespace)
 	must(t, "kubectl", "create", "namespace", c.namespace)
 	must(t, "kubectl", "label", "namespace", c.namespace, "pod-security.kubernetes.io/enforce=restricted")
 	must(t, "kubectl", "-n", c.namespace, "create", "secret", "generic", release+"-secrets", "--from-literal=JWT_SECRET="+strings.Repeat("s", 64))
-	c.apply(t, "install", more...)
 }
 
 // strict lets the server check every field of each object.
@@ -147,6 +155,10 @@ func (c chart) notes(t *testing.T, said string) {
 	}
 	if len(commands) != want {
 		t.Fatalf("the notes contain the commands %q\n%s", commands, said)
+	}
+	if strings.Contains(said, "generated-by") {
+		// The Job does not really run here.
+		commands = append(commands, "kubectl -n "+c.namespace+" create secret generic "+release+"-secrets --from-literal=JWT_SECRET=s")
 	}
 	if strings.Contains(said, release+"-postgresql") {
 		// The values name the other secrets and their keys.

@@ -54,7 +54,7 @@ func installsAsTheReadmeSays(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(text), "\n## Create the keys yourself\n")
+	_, section, _ := strings.Cut(string(text), "\n## Without TLS\n")
 	parts := strings.SplitN(section, "```", 3)
 	if len(parts) != 3 || strings.Count(parts[1], "kubectl ") != 3 || strings.Count(parts[1], "helm ") != 2 {
 		t.Fatalf("the README has unexpected commands\n%s", section)
@@ -73,6 +73,8 @@ func installsPlain(t *testing.T) {
 	if now := get[appsv1.StatefulSet](t, setPath(plain, plainSet)); now.Generation != set.Generation || *now.Spec.Replicas != 3 {
 		t.Errorf("after a second apply the StatefulSet has generation %d, was %d, and asks for %d pods", now.Generation, set.Generation, *now.Spec.Replicas)
 	}
+	// Kubernetes would delete the finished Job and its pod only after ten minutes.
+	must(t, "kubectl", "-n", plain, "delete", "job", plainSet+"-create-keys", "--cascade=foreground")
 	must(t, "kubectl", "apply", "-f", "deploy/k8s/example/secret.yaml", "--server-side", "--force-conflicts", "--dry-run=server", "--validate=strict")
 
 	for name, pod := range pods(t, plain) {

@@ -84,11 +84,11 @@ func (g *guide) installWithArchive() {
 	g.shell(fmt.Sprintf(`SECRET=$(openssl rand -hex 32)
 kubectl -n %[1]s create secret generic %[2]s-secrets --from-literal=JWT_SECRET=$SECRET
 kubectl -n %[1]s create secret generic %[2]s-postgresql --from-literal={,postgres-,replication-}password=secret
-helm install %[3]s --wait --timeout 10m --set autoscaling.enabled=false,networkPolicy.retryHooks=true \
+helm install %[3]s -f %[4]s --wait --timeout 10m --set autoscaling.enabled=false,networkPolicy.retryHooks=true \
   --set postgresql.enabled=true,postgresql.image.tag=test,postgresql.readReplicas.replicaCount=1
 unset ECP_CA ECP_TENANT
 ECP_SERVER=http://localhost:8080
-ECP_TOKEN=$(JWT_SECRET=$SECRET ecpctl token create --subject me --role admin)`, guarded, release, guardedRelease))
+ECP_TOKEN=$(JWT_SECRET=$SECRET ecpctl token create --subject me --role admin)`, guarded, release, guardedRelease, plaintextValues))
 	g.forwardAPI(guarded)
 }
 

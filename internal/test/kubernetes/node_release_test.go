@@ -127,7 +127,7 @@ func (g *guide) applyRenderedChart() {
 	g.shell(`kubectl create namespace rendered
 apply() {
   helm template ` + release + ` deploy/helm/envoy-control -n rendered -f deploy/helm/envoy-control/values-small.yaml \
-    --kube-version 1.34.3 --set generateKeys=true "$@" | kubectl -n rendered apply -f -
+    --kube-version 1.34.3 "$@" | kubectl -n rendered apply -f -
 }
 apply --set image.tag=0.1.0 --show-only templates/create-keys.yaml
 kubectl -n rendered wait --for=condition=Complete job --all --timeout=5m

@@ -112,6 +112,11 @@ func movesToGreen(t *testing.T) {
 		t.Errorf("green gets %v at %v", secret.Data, mounts)
 	}
 
+	volumes := must(t, "kubectl", "-n", plain, "get", "statefulset", "green-"+release, "-o", "jsonpath={.spec.template.spec.volumes}")
+	if strings.Contains(volumes, "green") || !strings.Contains(volumes, release+"-nodes") {
+		t.Errorf("green does not share blue's keys and CAs: %s", volumes)
+	}
+
 	front := corev1.Service{Spec: corev1.ServiceSpec{
 		Selector: map[string]string{"app.kubernetes.io/instance": "blue"}, Ports: []corev1.ServicePort{{Port: 8080}},
 	}}
@@ -130,7 +135,7 @@ func movesToGreen(t *testing.T) {
 // the autoscaler is turned on, and when settings change later.
 func TestAutoscalerTakesOver(t *testing.T) {
 	t.Parallel()
-	c := chart{namespace: "takes-over", values: "internal/test/helm/cases/default.yaml"}
+	c := chart{namespace: "takes-over", values: plaintextValues}
 	c.installed(t, "--set", "autoscaling.enabled=false,replicaCount=7,voters=5", "--wait")
 	before := pods(t, c.namespace)
 

@@ -21,7 +21,7 @@ import (
 // node that gets an empty volume.
 func TestVolumes(t *testing.T) {
 	t.Parallel()
-	c := chart{namespace: "volumes", values: "internal/test/helm/cases/default.yaml"}
+	c := chart{namespace: "volumes", values: plaintextValues}
 	c.installed(t)
 	ready(t, c.namespace, release, 3)
 	must(t, "kubectl", "-n", c.namespace, "scale", "statefulset/"+release, "--replicas=4")
@@ -29,7 +29,8 @@ func TestVolumes(t *testing.T) {
 	before := uids(pods(t, c.namespace))
 
 	c.grow(t, "data-"+release+"-0")
-	out, err := try(t, "helm", "upgrade", release, "deploy/helm/envoy-control", "--namespace", c.namespace, "--set", "persistence.size=20Gi")
+	out, err := try(t, "helm", "upgrade", release, "deploy/helm/envoy-control", "--namespace", c.namespace, "--values", c.values,
+		"--set", "persistence.size=20Gi")
 	if err == nil || !strings.Contains(out, "StatefulSet.apps") || !strings.Contains(out, "updates to statefulset spec for fields other than") {
 		t.Errorf("an upgrade with another volume size: %v\n%s", err, out)
 	}

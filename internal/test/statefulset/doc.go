@@ -1,5 +1,5 @@
 // Package statefulset runs the StatefulSet from the Kubernetes manifests without Kubernetes. A
-// driver reads the rendered manifests in deploy/k8s and simulates the controller, the kubelet, DNS
+// driver reads the rendered manifests in deploy/k8s-plaintext and simulates the controller, the kubelet, DNS
 // and Services. Each pod runs the Dockerfile's entrypoint with its own network namespace, IP
 // address and file system, as the user in its security context. The driver applies the container's
 // command, environment, probes, preStop hook and grace period, and preserves its volumes. If the

@@ -53,6 +53,7 @@ func chart(t *testing.T, voters int) *objects {
 	}
 	render := exec.Command(helm[0], "template", "envoy-control", "../../../deploy/helm/envoy-control",
 		"--namespace", "envoy-control", "--kube-version", "1.30", "--values", "../../../deploy/helm/plain.yaml",
+		"--values", "../../../deploy/helm/envoy-control/values-plaintext.yaml",
 		"--set", fmt.Sprint("voters=", voters), "--set", fmt.Sprint("autoscaling.minReplicas=", voters))
 	text, err := render.CombinedOutput()
 	if err != nil {

@@ -30,7 +30,7 @@ const jwtSecret = "the-driver's-own-secret-of-more-than-32-bytes"
 // rendered returns the manifests as kubectl applies them.
 func rendered(t *testing.T) *objects {
 	t.Helper()
-	files, err := filepath.Glob("../../../deploy/k8s/*.yaml")
+	files, err := filepath.Glob("../../../deploy/k8s-plaintext/*.yaml")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no manifests", err)
 	}

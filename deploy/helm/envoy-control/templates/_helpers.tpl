@@ -73,7 +73,7 @@ annotations:
   {{- fail "replicaCount: must not be below voters" -}}
 {{- end -}}
 {{- if and .Values.generateKeys (not .Values.existingSecret) (eq (toString .Values.config.INSECURE) "true") -}}
-  {{- fail "generateKeys: a generated JWT_SECRET would turn on authentication; remove config.INSECURE, or set existingSecret" -}}
+  {{- fail "generateKeys: a generated JWT_SECRET would turn on authentication; remove config.INSECURE, set existingSecret, or pass the chart's values-plaintext.yaml before your own values" -}}
 {{- end -}}
 {{- if include "ec.managesProxies" . -}}
   {{- if not (.Values.enrolment).enabled -}}
@@ -83,15 +83,19 @@ annotations:
     {{- fail "gatewayController.proxies: requires a serviceType other than none, because nothing could reach the proxies" -}}
   {{- end -}}
 {{- end -}}
+{{- if and .Values.identity.restTLS (not .Values.identity.enabled) -}}
+  {{- fail "identity.restTLS: requires identity.enabled; without TLS, pass the chart's values-plaintext.yaml before your own values" -}}
+{{- end -}}
 {{- if .Values.identity.selfIssued -}}
+  {{- $certManager := "to use cert-manager, pass the chart's values-plaintext.yaml before your own values, which must set identity.enabled" -}}
   {{- if not (and .Values.identity.enabled .Values.identity.restTLS (.Values.enrolment).enabled) -}}
-    {{- fail "identity.selfIssued: requires identity.enabled, identity.restTLS and enrolment.enabled" -}}
+    {{- fail (printf "identity.selfIssued: requires identity.enabled, identity.restTLS and enrolment.enabled; %s" $certManager) -}}
   {{- end -}}
   {{- if eq (toString .Values.identity.authorities.nodes.kind) "ConfigMap" -}}
-    {{- fail "identity.selfIssued: identity.authorities.nodes must be a Secret, because the nodes need the CA's key" -}}
+    {{- fail (printf "identity.selfIssued: identity.authorities.nodes must be a Secret, because the nodes need the CA's key; %s" $certManager) -}}
   {{- end -}}
   {{- if lookup "v1" "ConfigMap" .Release.Namespace (include "ec.object" (list . "config")) | dig "data" "PEER_CERT" "" -}}
-    {{- fail "identity.selfIssued: this release has certificates from cert-manager, and its nodes and proxies would not trust another CA; keep cert-manager, or install a new release" -}}
+    {{- fail (printf "identity.selfIssued: this release has certificates from cert-manager, and its nodes and proxies would not trust another CA; %s" $certManager) -}}
   {{- end -}}
 {{- end -}}
 {{- end }}
@@ -279,6 +283,11 @@ postgres://envoy_control@{{ include "ec.fullname" $root }}-{{ index . 1 }}.{{ $r
 {{- and .Values.identity.enabled .Values.identity.restTLS | ternary "HTTPS" "HTTP" -}}
 {{- end }}
 
+{{/* The TLS mode between nodes: off, accept, dial or only. */}}
+{{- define "ec.peerTLS" -}}
+{{- .Values.identity.enabled | ternary .Values.identity.peerTLS "off" -}}
+{{- end }}
+
 {{/* The TLS mode for proxies: off, accept or only. */}}
 {{- define "ec.xdsTLS" -}}
 {{- .Values.identity.enabled | ternary .Values.identity.xdsTLS "off" -}}
@@ -292,11 +301,12 @@ pods to become ready. The check is skipped when there is no cluster to query, as
 {{- if $running -}}
 {{- $steps := dict "off" 0 "accept" 1 "dial" 2 "only" 3 -}}
 {{- $from := dig "data" "PEER_TLS" "off" $running -}}
-{{- $to := .Values.identity.enabled | ternary .Values.identity.peerTLS "off" -}}
+{{- $to := include "ec.peerTLS" . -}}
 {{- $by := sub (get $steps $to) (get $steps $from) -}}
 {{- if gt (max $by (mul -1 $by)) 1 -}}
 {{- $proxies := and (eq (dig "data" "XDS_TLS" "off" $running) "off") (eq (include "ec.xdsTLS" .) "only") | ternary ". Also set identity.xdsTLS=accept until all proxies use mTLS, or they get no more updates" "" -}}
-{{- fail (printf "identity.peerTLS: cannot change from %q to %q, which is more than one step away; step through off, accept, dial and only, with one upgrade per step%s" $from $to $proxies) -}}
+{{- $keep := eq $from "off" | ternary ". To keep this release without TLS, pass the chart's values-plaintext.yaml before your own values" "" -}}
+{{- fail (printf "identity.peerTLS: cannot change from %q to %q, which is more than one step away; step through off, accept, dial and only, with one upgrade per step%s%s" $from $to $proxies $keep) -}}
 {{- end -}}
 {{- $status := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "ec.fullname" .) | dig "status" dict -}}
 {{- if and (ne $from $to) (ne (get $status "currentRevision") (get $status "updateRevision")) -}}

@@ -31,6 +31,8 @@ data:
     "INITIAL_MEMBERS" (include "ec.initialMembers" .)
     "VOTER" "initial"
     "AUTOSCALED" "true"
+    "PEER_TLS" (include "ec.peerTLS" .)
+    "XDS_TLS" (include "ec.xdsTLS" .)
     "STOP_TIMEOUT" (printf "%ds" (int .Values.stopTimeoutSeconds))
     "GOMEMLIMIT" (include "ec.memoryLimit" .) }}
   {{- /* A node that the cluster has forgotten cannot rejoin with its old data. */}}
@@ -51,7 +53,6 @@ data:
   {{- with .Values.identity }}
     {{- if .enabled }}
       {{- $_ := set $data "TRUST_DOMAIN" .trustDomain }}
-      {{- $_ := set $data "PEER_TLS" .peerTLS }}
       {{- if .selfIssued }}
         {{- $api := include "ec.object" (list $ "api") }}
         {{- $hosts := list (printf "%s.%s.svc" $api $.Release.Namespace) (printf "%s.%s" $api $.Release.Namespace) $api }}
@@ -64,7 +65,6 @@ data:
       {{- if ne .peerTLS "off" }}
         {{- $_ := set $data "GOSSIP_KEY_FILE" "/etc/envoy-control/identity/gossip-keys" }}
       {{- end }}
-      {{- $_ := set $data "XDS_TLS" .xdsTLS }}
       {{- if or (not .selfIssued) .authorities.proxies.name }}
         {{- $_ := set $data "XDS_CLIENT_CA" "/etc/envoy-control/identity/proxies.crt" }}
       {{- end }}
@@ -82,7 +82,7 @@ data:
   {{- /* With --reuse-values, the values of an older release have no enrolment. */}}
   {{- if (.Values.enrolment).enabled }}
     {{- if eq (include "ec.xdsTLS" .) "off" }}
-      {{- fail "enrolment.enabled: requires identity.enabled, and identity.xdsTLS set to accept or only" }}
+      {{- fail "enrolment.enabled: requires identity.enabled, and identity.xdsTLS set to accept or only; without TLS, pass the chart's values-plaintext.yaml before your own values" }}
     {{- end }}
     {{- $_ := set $data "PKI_DIR" "/etc/envoy-control/enrolment" }}
     {{- with include "ec.publicHosts" . }}

@@ -3,7 +3,7 @@
 {{- $prefix := include "ec.fullname" . }}
 {{- $name := printf "%s-create-keys" $prefix }}
 # A Job creates the keys, because tools that render the chart without a cluster would replace
-# rendered keys with every sync. Its permissions exist only while the hooks run.
+# rendered keys with every sync. Helm removes its permissions after the hooks have run.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -25,6 +25,8 @@ rules:
       - {{ $prefix }}-{{ . }}
       {{- end }}
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get], resourceNames: [data-{{ $prefix }}-0]}
+  - {apiGroups: [""], resources: [pods], verbs: [get], resourceNames: [{{ $prefix }}-0]}
+  - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ $prefix }}]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -104,5 +106,12 @@ spec:
             - --name={{ $prefix }}
             - --secrets={{ $secrets }}
             - --trust-domain={{ .Values.identity.trustDomain }}
+            {{- /* If the chart can see the release, it has made these checks, and the image may predate the flags. */}}
+            {{- if not (lookup "v1" "ConfigMap" .Release.Namespace (include "ec.object" (list . "config"))) }}
+            - --peer-tls={{ include "ec.peerTLS" . }}
+            {{- if .Values.identity.selfIssued }}
+            - --self-issued
+            {{- end }}
+            {{- end }}
           {{- include "ec.setupContainer" . | nindent 10 }}
 {{- end }}

@@ -1,4 +1,4 @@
-# Every option on.
+# Every option on, except TLS and generated keys.
 namespace: {create: true}
 image: {tag: v1.2.3, pullSecrets: [{name: registry}]}
 existingSecret: my-secrets
@@ -43,3 +43,6 @@ monitoring:
 backup: {to: /backup, existingClaim: backups}
 postgresql: {enabled: true}
 gatewayController: {enabled: true}
+generateKeys: false
+identity: {enabled: false, selfIssued: false, restTLS: false}
+enrolment: {enabled: false}

@@ -1,5 +1,7 @@
 # A Gateway API controller with its own token and GatewayClass, for proxies outside Kubernetes.
-identity: {enabled: true, restTLS: true}
+generateKeys: false
+identity: {selfIssued: false}
+enrolment: {enabled: false}
 secretsKey: {existingSecret: my-keys}
 gatewayController:
   enabled: true

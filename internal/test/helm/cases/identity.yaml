@@ -1,6 +1,8 @@
 # Certificates on all ports, enrolment, OIDC tokens, and Postgres with TLS.
+generateKeys: false
 identity:
   enabled: true
+  selfIssued: false
   trustDomain: prod.example.com
   restTLS: true
   restHosts: [cp.example.com]

@@ -6,3 +6,6 @@ serviceAccount: {create: false}
 networkPolicy: {enabled: false}
 monitoring: {annotations: false}
 xds: {bootstrap: false}
+generateKeys: false
+identity: {enabled: false, selfIssued: false, restTLS: false}
+enrolment: {enabled: false}

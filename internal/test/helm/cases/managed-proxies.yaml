@@ -1,6 +1,7 @@
 # Proxies for annotated Gateways, in a release that uses cert-manager and has its user IDs assigned.
 fixedUserIDs: false
-identity: {enabled: true, trustDomain: prod.example.com}
+generateKeys: false
+identity: {selfIssued: false, restTLS: false, trustDomain: prod.example.com}
 enrolment: {enabled: true, existingSecret: my-ca}
 secretsKey: {existingSecret: my-keys}
 gatewayController:

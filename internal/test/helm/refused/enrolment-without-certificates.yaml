@@ -1,2 +1,3 @@
 # enrolment.enabled: requires identity.enabled
 enrolment: {enabled: true}
+identity: {enabled: false, selfIssued: false, restTLS: false}

@@ -1,2 +1,2 @@
-# /identity/restTLS
-identity: {restTLS: true}
+# identity.restTLS: requires identity.enabled; without TLS, pass the chart's values-plaintext.yaml
+identity: {enabled: false}

@@ -1,2 +1,3 @@
 # gatewayController.proxies: requires enrolment.enabled
 gatewayController: {enabled: true, proxies: all}
+enrolment: {enabled: false}

@@ -1,2 +1,2 @@
 # identity.selfIssued: requires identity.enabled
-identity: {selfIssued: true}
+identity: {enabled: false, restTLS: false}
