@@ -40,7 +40,8 @@ func (c *Client) Tokens(ctx context.Context) iter.Seq2[wire.Token, error] {
 	return pages[wire.Token](ctx, c, pathOf("tokens"), nil, rowsPerPage)
 }
 
-// PutToken creates a token, replacing any token with the same name.
+// PutToken creates a token, replacing the tenant's token with the same name. If another tenant has
+// the name, it fails with [wire.CodeNameTaken].
 func (c *Client) PutToken(ctx context.Context, name string, in wire.TokenPut) (*wire.TokenMade, error) {
 	return send[wire.TokenMade](ctx, c, http.MethodPut, pathOf("tokens", name), nil, in)
 }

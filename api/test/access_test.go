@@ -186,7 +186,7 @@ func TestOwnTokens(t *testing.T) {
 	r.put(bindingPath+"x", `{"subject":"token:ci_1","role":"admin"}`, "Authorization", root).is(201)
 	r.get("/api/v1/bindings", "Authorization", ci).refused(wire.CodeForbidden)
 
-	other := decoded[wire.TokenMade](r.put(tokenPath+"ci_1", `{"role":"viewer"}`, "Authorization", root, "Idempotency-Key", "k"), 200)
+	other := decoded[wire.TokenMade](r.put(tokenPath+"ci_1", `{"role":"viewer","tenant":"default"}`, "Authorization", root, "Idempotency-Key", "k"), 200)
 	r.get("/api/v1/tenants", "Authorization", ci).refused(wire.CodeUnauthenticated)
 	r.get("/api/v1/tenants", "Authorization", "Bearer "+other.Token).is(200)
 	r.put(tokenPath+"past", `{"role":"viewer","expires":"2020-01-01T00:00:00Z"}`, "Authorization", root).refused(wire.CodeInvalid, "expires")

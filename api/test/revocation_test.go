@@ -139,9 +139,8 @@ func TestReplacementInAnotherScopeHasANotice(t *testing.T) {
 	for _, step := range []struct{ grant, replaced string }{
 		{`"role":"viewer","tenant":"acme"`, ""},
 		{`"role":"admin","tenant":"acme"`, ""},
-		{`"role":"admin","tenant":"default","fleet":"edge"`, `of tenant "acme"`},
-		{`"role":"admin"`, `of fleet "edge" in tenant "default"`},
-		{`"role":"admin","tenant":"acme"`, "of the whole cluster"},
+		{`"role":"admin","tenant":"acme","fleet":"edge"`, `of tenant "acme"`},
+		{`"role":"admin","tenant":"acme"`, `of fleet "edge" in tenant "acme"`},
 	} {
 		response := r.put(bindingPath+"ci", `{"subject":"ci",`+step.grant+"}", r.root...)
 		binding := decoded[wire.AccessWritten](response, response.status)

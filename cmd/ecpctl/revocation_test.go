@@ -108,7 +108,9 @@ func TestRestoreOmitsReplacedToken(t *testing.T) {
 	run("--tenant", "acme", "token", "create", "--subject", "ci", "--role", "admin").exits(cli.ExitDone)
 	run("--tenant", "acme", "bindings", "put", "web", "--group", "web", "--role", "viewer").exits(cli.ExitDone)
 	run("backup", file).exits(cli.ExitDone)
-	run("--tenant", "default", "token", "create", "--subject", "ci", "--role", "admin").exits(cli.ExitDone).
+	run("--tenant", "default", "token", "create", "--subject", "ci", "--role", "admin").exits(cli.ExitFailed).
+		complains("name_taken", `already exists for tenant "acme"`)
+	run("--tenant", "acme", "token", "create", "--subject", "ci", "--role", "admin", "--fleet", "edge").exits(cli.ExitDone).
 		complains(`notice: this replaced the token "ci" of tenant "acme"`)
 	run("delete", "tenant", "acme").exits(cli.ExitDone)
 	run("restore", file, "--dry-run").exits(cli.ExitDone).prints(

@@ -95,7 +95,7 @@ func (s *Service) putBinding(c *rest.Call) (*rest.Response, error) {
 	command := &fsmpb.PutBinding{
 		Name: c.Param("binding"), Grant: decodeGrant(d, in.Role, in.Tenant, in.Fleet),
 		Subject: d.Text("subject", in.Subject, authn.MaxSubjectBytes), Group: d.Text("group", in.Group, authn.MaxSubjectBytes),
-		Email: d.Text("email", in.Email, authn.MaxSubjectBytes),
+		Email: d.Text("email", in.Email, authn.MaxSubjectBytes), SameTenant: true,
 	}
 	holders := slices.DeleteFunc([]string{command.Subject, command.Email, command.Group}, func(s string) bool { return s == "" })
 	if len(holders) != 1 && len(d.Errors) == 0 {
@@ -115,6 +115,9 @@ func (s *Service) putBinding(c *rest.Call) (*rest.Response, error) {
 	if err := mayGrant(c, command.Grant, exists, old.GetGrant()); err != nil {
 		return nil, err
 	}
+	if err := checkSameTenant("role binding", command.Name, old.GetGrant(), command.Grant); err != nil {
+		return nil, err
+	}
 	r, err := s.node.Propose(c, raw, &fsmpb.Command{Op: &fsmpb.Command_PutBinding{PutBinding: command}})
 	if err != nil {
 		return nil, err
@@ -127,10 +130,21 @@ func accessWritten(name string, r *fsmpb.Result, notice string) *rest.Response {
 	return &rest.Response{Status: rest.WriteStatus(r), Body: body}
 }
 
-// scopeNotice returns a notice if a grant replaces one for another scope, because the caller may not know
-// that names are global. The old grant is nil if there was none.
+// checkSameTenant refuses to replace a grant of another tenant; the cluster counts as one. Apply also
+// refuses that, for concurrent requests, but only from fsm.LevelSafeDefaults on, and without naming the
+// tenant. The caller must administer the old grant, which is nil if there is none.
+func checkSameTenant(kind, name string, old, next *fsmpb.Grant) error {
+	if old == nil || old.Tenant == next.Tenant {
+		return nil
+	}
+	return problem.New(wire.CodeNameTaken, "the %s %q already exists for %s, so nothing was written; "+
+		"names are global, so use another name, or delete that %[1]s first", kind, name, describeScope(old))
+}
+
+// scopeNotice returns a notice if a grant replaces one for another scope in its tenant, because the
+// caller may not know that names are global. The old grant is nil if there was none.
 func scopeNotice(kind, name string, old, next *fsmpb.Grant) string {
-	if old == nil || old.Tenant == next.Tenant && old.Fleet == next.Fleet {
+	if old == nil || old.Fleet == next.Fleet {
 		return ""
 	}
 	return fmt.Sprintf("this replaced the %s %q of %s, which has ended; names are global, so use another name to have both",

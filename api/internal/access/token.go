@@ -43,7 +43,7 @@ func (s *Service) putToken(c *rest.Call) (*rest.Response, error) {
 	}
 	var in wire.TokenPut
 	d := rest.DecodeBody(raw, &in)
-	command := &fsmpb.PutToken{Name: c.Param("token"), Grant: decodeGrant(d, in.Role, in.Tenant, in.Fleet)}
+	command := &fsmpb.PutToken{Name: c.Param("token"), Grant: decodeGrant(d, in.Role, in.Tenant, in.Fleet), SameTenant: true}
 	if !rest.TokenNamePattern.MatchString(command.Name) {
 		return nil, problem.New(wire.CodeInvalidName, "a token name must consist of 1 to 63 letters, digits, '-', '.' or '_'")
 	}
@@ -63,6 +63,13 @@ func (s *Service) putToken(c *rest.Call) (*rest.Response, error) {
 	if err := mayGrant(c, command.Grant, exists, old.GetGrant()); err != nil {
 		return nil, err
 	}
+	var replaced *fsmpb.Grant
+	if exists && !hasExpired(old) {
+		replaced = old.Grant
+	}
+	if err := checkSameTenant("token", command.Name, replaced, command.Grant); err != nil {
+		return nil, err
+	}
 	c.Request.Header.Del(wire.HeaderIdempotencyKey)
 	token := apitoken.New(command.Name)
 	command.Hash = token.Hash()
@@ -71,9 +78,7 @@ func (s *Service) putToken(c *rest.Call) (*rest.Response, error) {
 		return nil, err
 	}
 	made := wire.TokenMade{Name: command.Name, Token: token.Text(), Index: r.GetIndex()}
-	if exists && !hasExpired(old) {
-		made.Notice = scopeNotice("token", command.Name, old.Grant, command.Grant)
-	}
+	made.Notice = scopeNotice("token", command.Name, replaced, command.Grant)
 	return &rest.Response{Status: rest.WriteStatus(r), Body: made}, nil
 }
 

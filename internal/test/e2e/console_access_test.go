@@ -186,8 +186,15 @@ func TestConsoleBindings(t *testing.T) {
 	p.press("Cancel")
 	p.wantScopes("Tenant default Whole cluster Fleet edge")
 
-	// Bob's token makes him a viewer, and the binding an admin of the tenant.
 	p.asAdmin("bindings", "put", "on-call", "--group", "on-call", "--role", "admin", "--all-tenants")
+	p.press("Create binding")
+	p.paste("[name=name]", "on-call")
+	p.paste("[name=holder]", "web")
+	p.press("Create")
+	p.invalid("name", "exists for the whole cluster")
+	p.press("Cancel")
+
+	// Bob's token makes him a viewer, and the binding an admin of the tenant.
 	p.switchTo(p.asAdmin("token", "create", "--secret-file", p.key, "--subject", "bob", "--role", "viewer"))
 	p.sees("applies to you", "that you administer")
 	p.lacks("on-call")

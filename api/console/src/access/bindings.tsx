@@ -7,7 +7,7 @@ import { Command, Panel, Trouble } from "../components/parts";
 import { Rows } from "../components/rows";
 import type { Binding, Grant, Whoami } from "../wire";
 import { describeGrant, describeHolder, isOwnBinding, readBindings } from "./grant";
-import { GrantForm, type NameInUse } from "./grantform";
+import { GrantForm, type NameInUse, otherTenantsName } from "./grantform";
 import {
   AccessSection,
   following,
@@ -111,10 +111,12 @@ function BindingForm({ tenant, user, done }: { tenant: string; user: Whoami; don
   const { draft, bind } = useDraft({ kind: "group", holder: "" });
   const { label, hint } = holders[draft.kind as keyof typeof holders];
 
-  async function findName(name: string): Promise<NameInUse | undefined> {
+  async function findName(name: string, grant: Grant): Promise<NameInUse | undefined> {
     const { items } = await readBindings(`${listURL}&consistency=strong`);
     const existing = items.find((binding) => binding.name === name);
     if (!existing) return undefined;
+    const refusal = otherTenantsName("binding", existing, grant);
+    if (refusal) return refusal;
     const gives = `A binding with this name gives ${describeGrant(existing)} to ${describeHolder(existing)}.`;
     const ends = isOwnBinding(existing, user) ? "This is your own access, and replacing it" : "Replacing it";
     return { text: `${gives} ${ends} ends that grant.`, replaceable: true };

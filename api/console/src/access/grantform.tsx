@@ -24,12 +24,19 @@ export interface NameInUse {
   replaceable: boolean;
 }
 
+/** Returns the refusal for a name of another tenant, which the API does not replace. */
+export function otherTenantsName(kind: string, existing: Grant, wanted: Grant): NameInUse | undefined {
+  if ((existing.tenant ?? "") === (wanted.tenant ?? "")) return undefined;
+  const scope = existing.tenant ? `tenant ${existing.tenant}` : "the whole cluster";
+  return { text: `A ${kind} with this name exists for ${scope}. Choose another name.`, replaceable: false };
+}
+
 interface Props {
   tenant: string;
   nameHint: string;
   /** The paths of validation errors that the children show. */
   paths: string[];
-  findName: (name: string) => Promise<NameInUse | undefined>;
+  findName: (name: string, grant: Grant) => Promise<NameInUse | undefined>;
   create: (name: string, grant: Grant) => Promise<void>;
   /** The other fields, given their validation errors. */
   children: (errors: string[]) => ComponentChildren;
@@ -47,14 +54,15 @@ export function GrantForm({ tenant, nameHint, paths, findName, create, children 
   const { busy, error, onSubmit } = useSubmit(async () => {
     // Browsers resolve dots in a path, so the node would never see such a name.
     if (/^\.{0,2}$/.test(name)) throw new Problem(400, "invalid_name", "Enter a name with letters or digits.");
-    // The API replaces whatever has the name, so that needs the user's consent.
-    const existing = await findName(name);
+    const grant = toGrant(draft.role as Role, tenant, draft.scope);
+    // The API replaces the tenant's grant with that name, so that needs the user's consent.
+    const existing = await findName(name, grant);
     if (existing && !(replace && inUse?.text === existing.text)) {
       setFound({ ...existing, name });
       setReplace(false);
       return;
     }
-    await create(name, toGrant(draft.role as Role, tenant, draft.scope));
+    await create(name, grant);
   });
   useLayoutEffect(() => form.current?.querySelector<HTMLElement>("[aria-invalid=true]")?.focus(), [error, found]);
 

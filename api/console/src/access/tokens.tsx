@@ -7,7 +7,7 @@ import { Command, Panel, TimeLeft, Trouble } from "../components/parts";
 import { Rows } from "../components/rows";
 import type { Grant, Token, TokenMade, Whoami } from "../wire";
 import { describeGrant, isOwnToken, readTokens } from "./grant";
-import { GrantForm, type NameInUse } from "./grantform";
+import { GrantForm, type NameInUse, otherTenantsName } from "./grantform";
 import { NewToken } from "./newtoken";
 import {
   AccessSection,
@@ -112,7 +112,7 @@ const hourMs = 3_600_000;
 function TokenForm({ tenant, user, done }: { tenant: string; user: Whoami; done: (token: TokenMade) => void }) {
   const { draft, bind } = useDraft({ hours: "720" });
 
-  async function findName(name: string): Promise<NameInUse | undefined> {
+  async function findName(name: string, grant: Grant): Promise<NameInUse | undefined> {
     const { items } = await readTokens(`${listURL}&consistency=strong`);
     const existing = items.find((token) => token.name === name);
     if (!existing) return undefined;
@@ -120,6 +120,8 @@ function TokenForm({ tenant, user, done }: { tenant: string; user: Whoami; done:
     if (isOwnToken(existing, user)) {
       return { text: "You are signed in with the token of this name. Choose another name.", replaceable: false };
     }
+    const refusal = otherTenantsName("token", existing, grant);
+    if (refusal) return refusal;
     const text = `A token with this name has ${describeGrant(existing)}. Replacing it revokes its current value.`;
     return { text, replaceable: true };
   }

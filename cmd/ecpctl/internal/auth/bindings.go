@@ -74,7 +74,7 @@ func bindingsPut(env *cli.Env) *cobra.Command {
 		Use:   "put NAME (--email ADDRESS | --subject NAME | --group NAME) --role viewer|operator|admin",
 		Short: "Grant a role to a user or group",
 		Long: `Grant a role in the tenant named by --tenant. Add --fleet to limit the role to one fleet, or use
---all-tenants to grant it for the whole cluster.
+--all-tenants to grant it for the whole cluster. To move a binding to or from a tenant, delete it first.
 
 --email applies only to tokens in which the identity provider marks the address as verified. For
 other users, pass --subject with the value that "ecpctl whoami" shows them.`,

@@ -63,7 +63,7 @@ plane sets JWT_ISSUER or JWT_AUDIENCE, set the same values for ecpctl. To revoke
 pass the token itself or its ID from the audit log to the revoke subcommand.
 
 Without the secret, the cluster issues the token. You can revoke it, or replace it by creating
-another token with the same name, in any tenant. You must be an admin for the token's scope.
+another token with the same name in the same tenant. You must be an admin for the token's scope.
 
 The token is valid for the tenant named by --tenant or, with --fleet, for one of its fleets. An
 admin token is valid for all tenants unless --tenant, ECP_TENANT, the context's tenant or --fleet
