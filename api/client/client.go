@@ -5,11 +5,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
-	"net/url"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,8 +29,8 @@ const (
 
 // Options configures a client's servers and credentials.
 type Options struct {
-	// Servers are the base URLs of nodes in one cluster, such as "http://host:8080". At least one
-	// is required.
+	// Servers are the base URLs of nodes in one cluster, such as "https://host:8080". At least one
+	// is required. See [ServerURL] for an address without a scheme.
 	Servers []string
 	// Tenant is used by all tenant-scoped calls. Empty means DefaultTenant.
 	Tenant string
@@ -95,6 +92,9 @@ type session struct {
 	onStale       func(string)
 	onMissing     func(wire.MissingNode)
 
+	// schemeless are those of servers that were given without a scheme.
+	schemeless []string
+
 	waitForReady bool
 	findings     bool
 	review       bool
@@ -119,9 +119,12 @@ func New(o Options) (*Client, error) {
 		onStale: o.OnStale, onMissing: o.OnMissing, findings: o.Findings, review: o.Review,
 	}
 	for _, server := range o.Servers {
-		base, err := baseURL(server)
+		base, err := ServerURL(server)
 		if err != nil {
 			return nil, err
+		}
+		if !hasScheme(server) {
+			s.schemeless = append(s.schemeless, base)
 		}
 		s.servers = append(s.servers, base)
 	}
@@ -181,27 +184,4 @@ func newTransport(authorities *x509.CertPool) *http.Transport {
 // noRedirect returns a redirect as an answer. The API has none, so the server is not a node.
 func noRedirect(*http.Request, []*http.Request) error {
 	return http.ErrUseLastResponse
-}
-
-// baseURL returns a server's URL without a slash at its end. A host and port
-// alone are plain HTTP.
-func baseURL(server string) (string, error) {
-	server = strings.TrimSpace(server)
-	full := server
-	if !strings.Contains(full, "://") {
-		full = "http://" + full
-	}
-	u, err := url.Parse(full)
-	if err != nil {
-		return "", fmt.Errorf("server %q is not a URL: %w", server, errors.Unwrap(err))
-	}
-	switch {
-	case u.Scheme != "http" && u.Scheme != "https":
-		return "", fmt.Errorf("server %q: the scheme must be http or https", server)
-	case u.Hostname() == "":
-		return "", fmt.Errorf("server %q has no host", server)
-	case u.User != nil || u.RawQuery != "" || u.Fragment != "":
-		return "", fmt.Errorf("server %q: only a scheme, a host, a port and a path are allowed", server)
-	}
-	return strings.TrimRight(full, "/"), nil
 }

@@ -362,7 +362,7 @@ func TestServersAreChecked(t *testing.T) {
 		t.Error("no server was taken")
 	}
 	c := newClient(t, Options{Servers: []string{"host:8080/", "https://h/base/"}})
-	if c.servers[0] != "http://host:8080" || c.servers[1] != "https://h/base" || c.Tenant() != "default" {
+	if c.servers[0] != "https://host:8080" || c.servers[1] != "https://h/base" || c.Tenant() != "default" {
 		t.Errorf("servers are %v", c.servers)
 	}
 }

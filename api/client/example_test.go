@@ -28,7 +28,7 @@ func Example() {
 	// cluster web
 }
 
-// configure takes the URLs of some nodes of one cluster, such as http://cp-0:8080.
+// configure takes the URLs of some nodes of one cluster, such as https://cp-0:8080.
 func configure(ctx context.Context, servers ...string) error {
 	c, err := client.New(client.Options{Servers: servers})
 	if err != nil {

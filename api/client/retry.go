@@ -160,8 +160,13 @@ func isDial(err error) bool {
 // isTLS reports whether the server has an invalid certificate or does not use TLS.
 func isTLS(err error) bool {
 	_, verify := errors.AsType[*tls.CertificateVerificationError](err)
+	return verify || isPlaintext(err)
+}
+
+// isPlaintext reports whether the server has responded to a TLS handshake with another protocol.
+func isPlaintext(err error) bool {
 	_, record := errors.AsType[tls.RecordHeaderError](err)
-	return verify || record
+	return record || errors.Is(err, http.ErrSchemeMismatch)
 }
 
 // limited bounds an attempt. An endless one is bounded until opened is called.
@@ -191,7 +196,7 @@ func (s *session) try(ctx context.Context, server string, r *request, out any) e
 	}
 	answer, err := s.http.Do(req)
 	if err != nil {
-		return explainLargeToken(req, err)
+		return explainLargeToken(req, s.explainScheme(server, err))
 	}
 	defer func() { _ = answer.Body.Close() }()
 	if s.checksStale(r) && answer.StatusCode == http.StatusOK && answer.Header.Get(wire.HeaderStale) != "" {

@@ -74,7 +74,8 @@ func (o *simulationOptions) addFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.proxies, "proxies", 2000, "number of proxies, each with one connection")
 	f.IntVar(&o.rejecting, "rejecting", 0, "number of proxies that reject new and changed resources; they share an older build")
 	f.IntVar(&o.silent, "silent", 0, "number of proxies that never acknowledge a change")
-	f.StringSliceVar(&o.servers, "server", nil, "REST addresses of nodes, as `URL[,URL...]` (ECP_SERVER; default "+defaultServer+")")
+	f.StringSliceVar(&o.servers, "server", nil, "REST addresses of nodes, as `URL[,URL...]`; "+
+		"HOST:PORT means HTTPS, except on loopback (ECP_SERVER; default "+defaultServer+")")
 	f.StringVar(&o.tenant, "tenant", "", "tenant of the fleet (ECP_TENANT; default \""+client.DefaultTenant+"\")")
 	f.StringVar(&o.token, "token", "", "bearer token (ECP_TOKEN)")
 	f.StringVar(&o.tokenFile, "token-file", "", "`FILE` with the bearer token (ECP_TOKEN_FILE)")

@@ -64,7 +64,8 @@ docs/kubernetes/quickstart.md.`,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd.Context(), cmd.ErrOrStderr()) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.server, "server", "", "URLs of control plane nodes, separated by commas (required)")
+	flags.StringVar(&f.server, "server", "", "URLs of control plane nodes, separated by commas; "+
+		"HOST:PORT means HTTPS, except on loopback (required)")
 	flags.StringVar(&f.tenant, "tenant", "", "tenant for the fleets, endpoints and secrets; it must exist (required)")
 	flags.StringVar(&f.tokenFile, "token-file", "", "file with the token for the REST API; it is read for each request")
 	flags.StringVar(&f.ca, "ca", "", "file with the CA certificates that verify the nodes (default: the system's)")

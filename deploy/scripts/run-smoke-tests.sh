@@ -42,7 +42,12 @@ check() {
   say "ok: $name"
 }
 
-ready() { curl --fail --silent --show-error --max-time 5 ${ECP_CA:+--cacert "$ECP_CA"} "$1/ready" | jq -e .ready; }
+ready() {
+  # As in ecpctl, an address without a scheme means HTTPS, except on loopback.
+  local scheme=https loopback='^(localhost|127(\.[0-9]+){3}|\[::1\])([:/]|$)'
+  if [[ $1 =~ $loopback ]]; then scheme=http; fi
+  curl --fail --silent --show-error --max-time 5 --proto-default "$scheme" ${ECP_CA:+--cacert "$ECP_CA"} "$1/ready" | jq -e .ready
+}
 
 # whole checks that this node sees a leader and that every member is healthy.
 whole() {

@@ -157,10 +157,11 @@ func loginContext(env *cli.Env, config *contexts.Config) (string, error) {
 	name := env.ContextName
 	if name == "" {
 		first, _, _ := strings.Cut(env.Server, ",")
-		if first = strings.TrimSpace(first); !strings.Contains(first, "://") {
-			first = "http://" + first
+		base, err := client.ServerURL(first)
+		if err != nil {
+			return "", cli.Misuse("%w", err)
 		}
-		if u, err := url.Parse(first); err == nil {
+		if u, err := url.Parse(base); err == nil {
 			name = strings.TrimLeft(strings.NewReplacer("[", "", "]", "").Replace(u.Host), ":")
 		}
 		if err := contexts.CheckName(name); err != nil {

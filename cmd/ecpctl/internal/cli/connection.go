@@ -63,7 +63,8 @@ func (env *Env) addConnectionFlags(root *cobra.Command) {
 	flags.StringVar(&env.ContextName, "context", "",
 		"`NAME` of the context to use, ignoring all connection variables (ECP_CONTEXT; default: the current context)")
 	flags.StringVar(&env.Server, "server", defaultServer,
-		"control plane node addresses, as `URL[,URL...]` (ECP_SERVER, or ECP_SERVERS if that list starts with it)")
+		"control plane node addresses, as `URL[,URL...]`; HOST:PORT means HTTPS, except on loopback "+
+			"(ECP_SERVER, or ECP_SERVERS if that list starts with it)")
 	flags.StringVar(&env.Tenant, "tenant", client.DefaultTenant, "tenant to operate on (ECP_TENANT)")
 	flags.StringVar(&env.token, "token", "", "bearer token (ECP_TOKEN)")
 	flags.StringVar(&env.tokenFile, "token-file", "", "`FILE` with the bearer token (ECP_TOKEN_FILE)")

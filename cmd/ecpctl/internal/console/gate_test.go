@@ -297,3 +297,10 @@ func TestRejectedTokenIsRenewed(t *testing.T) {
 		t.Errorf("the browser got %s", body)
 	}
 }
+
+func TestRelayAssumesHTTPS(t *testing.T) {
+	got := newRelay(client.Options{Servers: []string{"cp.invalid:8080/", "127.0.0.1:8080"}}).servers
+	if got[0] != "https://cp.invalid:8080" || got[1] != "http://127.0.0.1:8080" {
+		t.Errorf("the servers are %v", got)
+	}
+}

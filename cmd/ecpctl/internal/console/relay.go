@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -39,11 +38,8 @@ type relay struct {
 func newRelay(o client.Options) *relay {
 	r := &relay{transport: o.Transport, healthInterval: healthInterval}
 	for _, server := range o.Servers {
-		server = strings.TrimRight(strings.TrimSpace(server), "/")
-		if !strings.Contains(server, "://") {
-			server = "http://" + server
-		}
-		r.servers = append(r.servers, server)
+		base, _ := client.ServerURL(server) // client.New has checked it
+		r.servers = append(r.servers, base)
 	}
 	if r.transport == nil {
 		r.transport = &http.Transport{
@@ -88,7 +84,8 @@ func isImpaired(response *http.Response) bool {
 func isUnsent(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	return untrusted || ok && (op.Op == "dial" || op.Op == "proxyconnect")
+	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
+	return untrusted || notTLS || ok && (op.Op == "dial" || op.Op == "proxyconnect")
 }
 
 // send makes one attempt. The request's context must end when the response has been read.

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/org/envoy-control-plane/api/client"
 )
 
 // Config is the content of the file.
@@ -118,11 +120,11 @@ func Includes(all, some string) bool {
 
 // canonical returns the same string for different spellings of a server's URL.
 func canonical(server string) string {
-	server = strings.TrimSpace(server)
-	if !strings.Contains(server, "://") {
-		server = "http://" + server
+	base, err := client.ServerURL(server)
+	if err != nil {
+		return server
 	}
-	u, err := url.Parse(server)
+	u, err := url.Parse(base)
 	if err != nil {
 		return server
 	}

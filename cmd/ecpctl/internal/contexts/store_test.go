@@ -173,9 +173,9 @@ func TestDefaultStore(t *testing.T) {
 }
 
 func TestCredentialsBelongToTheirServers(t *testing.T) {
-	const before = "https://a,b:80"
+	const before = "https://a,b:443,localhost:80"
 	for server, keeps := range map[string]bool{
-		"http://b, HTTPS://A:443/": true, "https://a": true,
+		"https://b, HTTPS://A:443/": true, "https://a": true, "a": true, "http://localhost": true, "http://b:443": false,
 		"http://a": false, "https://a:8443": false, "https://a/other": false, before + ",c": false,
 	} {
 		c := Context{Server: before, TokenFile: "token", Login: &Login{Server: before}}
