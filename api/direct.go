@@ -2,8 +2,11 @@ package api
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"time"
 
+	"github.com/org/envoy-control-plane/api/internal/authn"
 	"github.com/org/envoy-control-plane/api/internal/certificates"
 	"github.com/org/envoy-control-plane/api/internal/history"
 	"github.com/org/envoy-control-plane/api/internal/secrets"
@@ -37,6 +40,23 @@ func (s *Server) ExchangeJudgements(q *trafficpb.Query) []*trafficpb.JudgementCo
 // leader should run it.
 func (s *Server) WatchProblems(ctx context.Context) {
 	s.subjects.diagnose.WatchProblems(ctx)
+}
+
+// ProviderKeysProblem names the identity providers whose keys this node has not been able to fetch. It
+// returns "" if there are none.
+func (s *Server) ProviderKeysProblem() string {
+	var flags []string
+	if authn.LacksKeys(s.cfg.Signed.Provider.Keys) {
+		flags = append(flags, "--jwks-url")
+	}
+	if s.login != nil && s.login.LacksKeys() {
+		flags = append(flags, "--oidc-issuer")
+	}
+	if len(flags) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%v (%s), so it cannot check the provider's tokens; its log has the reason",
+		ErrKeysUnavailable, strings.Join(flags, ", "))
 }
 
 // PlanRevert returns the translated change that undoes one revision of a fleet in st, and keeps the

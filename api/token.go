@@ -21,6 +21,10 @@ type Signed struct {
 	Login            Login
 }
 
+// ErrKeysUnavailable is returned by [Provider.Keys] until it has fetched the keys. A token may then be
+// valid, so its request gets 503, which sends the client to another node.
+var ErrKeysUnavailable = authn.ErrKeysUnavailable
+
 // Provider is an OIDC identity provider whose tokens the API accepts.
 type Provider struct {
 	// Keys returns the public key for a token. If it is nil, there is no provider.

@@ -102,9 +102,6 @@ func (b *bootstrapper) step(ctx context.Context) (wait string, err error) {
 		return b.awaitDecision(ctx, rt, p)
 	}
 	if b.createsAlone() {
-		if err := b.mayCreate(); err != nil {
-			return "", err
-		}
 		return "", b.decide(rt, b.newPromise(nil, b.n.initialBackup()))
 	}
 	return b.findCluster(ctx, rt)
@@ -115,14 +112,6 @@ func (b *bootstrapper) createsAlone() bool {
 	cfg := &b.n.cfg
 	m := cfg.InitialMembers
 	return cfg.BootstrapExpect == 1 && len(cfg.Join) == 0 && (len(m) == 0 || (len(m) == 1 && m[0] == cfg.NodeID))
-}
-
-// mayCreate refuses where the settings are too dangerous for a new cluster. Clusters that exist go on with them.
-func (b *bootstrapper) mayCreate() error {
-	if b.n.cfg.NoNewCluster == "" {
-		return nil
-	}
-	return fmt.Errorf("cannot create a new cluster: %s", b.n.cfg.NoNewCluster)
 }
 
 // onlyJoins reports whether this node never creates a cluster.
@@ -167,9 +156,6 @@ func (b *bootstrapper) findCluster(ctx context.Context, rt *runtime) (wait strin
 	chosen, wait := b.chooseMembers(v)
 	if wait != "" {
 		return wait, nil
-	}
-	if err := b.mayCreate(); err != nil {
-		return "", err
 	}
 	if chosen[0].ServerId != b.n.ident.ServerID() {
 		return nodeOf(chosen[0].ServerId) + " to start the bootstrap", nil

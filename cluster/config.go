@@ -48,8 +48,6 @@ type Config struct {
 	// BootstrapExpect is the number of nodes that create a new cluster. 0: this
 	// node never creates one, it only joins.
 	BootstrapExpect int
-	// NoNewCluster says why the node must not create a new cluster; empty: it may.
-	NoNewCluster string
 	// InitialMembers are the ids of the nodes that create a new cluster, all of
 	// them together. Empty: any BootstrapExpect nodes.
 	InitialMembers []string

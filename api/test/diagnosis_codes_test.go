@@ -29,6 +29,7 @@ var problemCases = map[diagnosis.Code]problemCase{
 	diagnosis.ClockSkew:           nodeFinding("warning", diagnosis.ClockSkew),
 	diagnosis.DiskSpaceLow:        nodeFinding("warning", diagnosis.DiskSpaceLow),
 	diagnosis.FormerMemberRunning: nodeFinding("warning", diagnosis.FormerMemberRunning),
+	diagnosis.ProviderKeysMissing: nodeFinding("warning", diagnosis.ProviderKeysMissing),
 	diagnosis.SecretsUnreadable:   nodeFinding("critical", diagnosis.SecretsUnreadable),
 	diagnosis.StateDiffers:        nodeFinding("critical", diagnosis.StateDiffers),
 	diagnosis.StorageFull:         nodeFinding("critical", diagnosis.StorageFull),

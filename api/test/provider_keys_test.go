@@ -124,3 +124,71 @@ func TestIssuerOfSingleSignOn(t *testing.T) {
 		t.Errorf("%q lacks an issuer", detail)
 	}
 }
+
+// keysAfterOutage returns a source that has no keys until isFetched is set.
+func keysAfterOutage(isFetched *atomic.Bool, key ed25519.PrivateKey) jwt.Keyfunc {
+	return func(*jwt.Token) (any, error) {
+		if !isFetched.Load() {
+			return nil, api.ErrKeysUnavailable
+		}
+		return key.Public(), nil
+	}
+}
+
+func TestTokensBeforeTheProvidersKeys(t *testing.T) {
+	t.Parallel()
+	p := providerWithKey(t, "https://id.invalid", 1)
+	var isFetched atomic.Bool
+	r := newRig(t, withSecret, func(_ *rig, c *api.Config, _ *api.Deps) {
+		c.Signed.Provider = api.Provider{Issuer: p.url, Keys: keysAfterOutage(&isFetched, p.key)}
+	})
+	whoami := func(header string) *reply { return r.get("/api/v1/whoami", "Authorization", header) }
+	whoami("Bearer " + p.sign(nil)).is(503).refused(wire.CodeUnavailable)
+	whoami("Bearer " + p.sign(claims{"iss": "https://other.invalid"})).refused(wire.CodeUnauthenticated)
+	whoami("Bearer nonsense").refused(wire.CodeUnauthenticated)
+	whoami(mint(t, "root", "", "admin")).is(200)
+	r.get("/ready").is(200)
+	if got := r.server.ProviderKeysProblem(); !strings.Contains(got, "--jwks-url") {
+		t.Errorf("the problem is %q", got)
+	}
+
+	isFetched.Store(true)
+	whoami("Bearer " + p.sign(nil)).is(200)
+	whoami("Bearer " + providerWithKey(t, p.url, 2).sign(nil)).refused(wire.CodeUnauthenticated)
+	if got := r.server.ProviderKeysProblem(); got != "" {
+		t.Errorf("the problem is %q", got)
+	}
+}
+
+func TestSingleSignOnBeforeTheProvidersKeys(t *testing.T) {
+	t.Parallel()
+	var isFetched atomic.Bool
+	isFetched.Store(true)
+	var keys jwt.Keyfunc
+	r, p := newUserInfoRig(t, func(_ *rig, c *api.Config, _ *api.Deps) {
+		c.Signed.Login.Keys = func(string) (jwt.Keyfunc, error) {
+			return func(token *jwt.Token) (any, error) { return keys(token) }, nil
+		}
+	})
+	keys = keysAfterOutage(&isFetched, p.key)
+	session := p.refresh(r, p.sign(nil), claims{"sub": "ann", "groups": []string{"ops"}}).Token
+
+	isFetched.Store(false) // as on another node
+	for _, token := range []string{session, p.sign(nil)} {
+		r.get("/api/v1/whoami", "Authorization", "Bearer "+token).refused(wire.CodeUnavailable)
+	}
+	if got := r.server.ProviderKeysProblem(); !strings.Contains(got, "--oidc-issuer") {
+		t.Errorf("the problem is %q", got)
+	}
+	isFetched.Store(true)
+	r.get("/api/v1/tenants", "Authorization", "Bearer "+session).is(200)
+}
+
+func TestSingleSignOnBeforeDiscovery(t *testing.T) {
+	t.Parallel()
+	r, p := newLoginRig(t, map[string]any{"issuer": ""})
+	r.get("/api/v1/whoami", "Authorization", "Bearer "+p.sign(nil)).refused(wire.CodeUnavailable)
+	if got := r.server.ProviderKeysProblem(); !strings.Contains(got, "--oidc-issuer") {
+		t.Errorf("the problem is %q", got)
+	}
+}

@@ -1,6 +1,7 @@
 package authn
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
@@ -12,6 +13,18 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
+// ErrKeysUnavailable is documented at api.ErrKeysUnavailable.
+var ErrKeysUnavailable = errors.New("this node has not been able to fetch the identity provider's keys")
+
+// LacksKeys reports whether a source of keys, which may be nil, cannot check any token yet. It causes no fetch.
+func LacksKeys(source jwt.Keyfunc) bool {
+	if source == nil {
+		return false
+	}
+	_, err := source(&jwt.Token{Valid: true})
+	return errors.Is(err, ErrKeysUnavailable)
+}
+
 // providerKey is the key of an identity provider on which a verified token depends. The token is valid
 // only while the provider publishes that key.
 type providerKey struct {
@@ -22,12 +35,19 @@ type providerKey struct {
 	fingerprint string
 }
 
-// isPublished reports whether the source still returns the key.
-func (k *providerKey) isPublished() bool {
+var errKeyWithdrawn = errors.New("the identity provider's key is withdrawn")
+
+// checkPublished fails unless the source still returns the key.
+func (k *providerKey) checkPublished() error {
 	found, err := k.source(k.token)
-	return err == nil && slices.ContainsFunc(keysIn(found), func(key jwt.VerificationKey) bool {
-		return k.fingerprint != "" && keyFingerprint(key) == k.fingerprint
-	})
+	if err != nil {
+		return err
+	}
+	isSame := func(key jwt.VerificationKey) bool { return keyFingerprint(key) == k.fingerprint }
+	if k.fingerprint == "" || !slices.ContainsFunc(keysIn(found), isSame) {
+		return errKeyWithdrawn
+	}
+	return nil
 }
 
 // keysIn returns the keys in the result of a [jwt.Keyfunc].
@@ -104,15 +124,29 @@ func (a *Authenticator) findKeys(token *jwt.Token, claims jwt.MapClaims) (found 
 	if symmetric || len(sources) == 0 || token.Method == jwt.SigningMethodNone {
 		return nil, nil, fmt.Errorf("no key is configured for the algorithm %s", token.Method.Alg())
 	}
+	lacksKeys := false
 	for _, source = range sources {
 		if found, err = source(token); err == nil {
 			break
 		}
+		lacksKeys = lacksKeys || errors.Is(err, ErrKeysUnavailable)
+	}
+	if err != nil && lacksKeys {
+		return nil, nil, a.errWithoutKeys(claims)
 	}
 	if _, secret := found.([]byte); secret {
 		return nil, nil, errors.New("the identity provider's key is not a public key")
 	}
 	return found, source, err
+}
+
+// errWithoutKeys returns the error for a token whose keys are unavailable. The keys would not help a token
+// of another issuer.
+func (a *Authenticator) errWithoutKeys(claims jwt.MapClaims) error {
+	if a.isLogin(claims) {
+		return ErrKeysUnavailable
+	}
+	return cmp.Or(checkIssuer(claims, a.cfg.Provider.Issuer), ErrKeysUnavailable)
 }
 
 // loginSources returns the sources of the keys for single sign-on. Those of cfg.Provider are a fallback
@@ -153,14 +187,21 @@ func (a *Authenticator) sessionKey(claims jwt.MapClaims) (*providerKey, error) {
 	}
 	// Another node may have seen a new key first. For a token that is not marked as valid, a source
 	// fetches the keys again.
+	var lacksKeys bool
 	for _, token.Valid = range []bool{true, false} {
+		lacksKeys = false
 		for _, source := range a.loginSources() {
 			k := &providerKey{source: source, token: token, fingerprint: asString(claim["fingerprint"])}
-			if k.isPublished() {
+			err := k.checkPublished()
+			if err == nil {
 				token.Valid = true
 				return k, nil
 			}
+			lacksKeys = lacksKeys || errors.Is(err, ErrKeysUnavailable)
 		}
+	}
+	if lacksKeys {
+		return nil, ErrKeysUnavailable
 	}
 	return nil, errors.New("the identity provider's key for this session is withdrawn or unknown; sign in again")
 }

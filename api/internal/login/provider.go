@@ -74,8 +74,11 @@ type Provider struct {
 	requests atomic.Int64
 	failures rate.Sometimes
 
+	// discovered is nil until a discovery has succeeded, and hasFailed is set once one has failed.
+	discovered atomic.Pointer[metadata]
+	hasFailed  atomic.Bool
+
 	mu       sync.Mutex // held during discovery
-	metadata *metadata
 	failedAt time.Time
 	// misconfigured is set if the last discovery failed for a reason that waiting does not fix.
 	misconfigured settingError
@@ -135,26 +138,37 @@ func (p *Provider) Prefetch(ctx context.Context) {
 func (p *Provider) Key(token *jwt.Token) (any, error) {
 	m, err := p.discover(context.Background())
 	if err != nil {
-		return nil, errors.New("this node has not been able to fetch the identity provider's keys")
+		return nil, authn.ErrKeysUnavailable
 	}
 	return m.keys(token)
+}
+
+// LacksKeys reports whether all attempts to fetch the provider's keys have failed. It is false before the
+// first attempt has ended, and never waits for one.
+func (p *Provider) LacksKeys() bool {
+	if m := p.discovered.Load(); m != nil {
+		return authn.LacksKeys(m.keys)
+	}
+	return p.hasFailed.Load()
 }
 
 // discover returns the provider's metadata, which is fetched only once.
 func (p *Provider) discover(ctx context.Context) (*metadata, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.metadata == nil && time.Since(p.failedAt) >= discoveryPause {
-		var err error
-		if p.metadata, err = p.fetchMetadata(ctx); err != nil && ctx.Err() == nil {
+	if p.discovered.Load() == nil && time.Since(p.failedAt) >= discoveryPause {
+		m, err := p.fetchMetadata(ctx)
+		p.discovered.Store(m)
+		if err != nil && ctx.Err() == nil {
+			p.hasFailed.Store(true)
 			p.failedAt = time.Now()
 			p.misconfigured, _ = errors.AsType[settingError](err)
 			p.log.Error("OIDC discovery failed; single sign-on is unavailable", "issuer", p.cfg.Issuer, "error", p.brief(err.Error()))
 		}
 	}
-	switch {
-	case p.metadata != nil:
-		return p.metadata, nil
+	switch m := p.discovered.Load(); {
+	case m != nil:
+		return m, nil
 	case p.misconfigured != "":
 		return nil, problem.New(wire.CodeLoginFailed, "single sign-on is misconfigured: %s", p.brief(string(p.misconfigured)))
 	}

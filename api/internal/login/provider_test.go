@@ -25,7 +25,7 @@ func TestStalledProvider(t *testing.T) {
 		var log strings.Builder
 		transport := &stalled{}
 		p := New(Config{Transport: transport}, slog.New(slog.NewTextHandler(&log, nil)))
-		p.metadata = &metadata{Device: "https://id.invalid/device"}
+		p.discovered.Store(&metadata{Device: "https://id.invalid/device"})
 		var all sync.WaitGroup
 		for range 1000 {
 			all.Go(func() {

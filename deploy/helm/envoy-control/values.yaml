@@ -133,9 +133,8 @@ oidc:
   ca: {kind: Secret, name: ""}
 
 # OIDC provider whose tokens the REST API accepts in addition to those signed with JWT_SECRET. All
-# tokens must match issuer and audience; an empty value matches any. To check only the provider's
-# tokens, set JWKS_ISSUER and JWKS_AUDIENCE in config instead. A new cluster that uses a provider
-# does not start without one of these checks.
+# tokens must match issuer and audience, which url requires; the audience "*" matches any. To check
+# only the provider's tokens, set JWKS_ISSUER and JWKS_AUDIENCE in config instead.
 jwks:
   url: ""
   issuer: ""

@@ -149,7 +149,8 @@ func TestNothingLeaks(t *testing.T) {
 		"JWT_SECRET_FILE=" + jwt,
 		"SECRETS_KEY_FILE=" + k.hideFile("the key of secrets", secretsKey(t)), "GOSSIP_KEY_FILE=" + k.hideFile("the key of gossip", secretsKey(t)),
 		// Nobody listens on port 1.
-		"JWKS_URL=http://ecp:" + k.hide("the password of the identity provider", "idp"+rand.Text()) + "@127.0.0.1:1/keys", "JWKS_AUDIENCE=ecp",
+		"JWKS_URL=http://ecp:" + k.hide("the password of the identity provider", "idp"+rand.Text()) + "@127.0.0.1:1/keys",
+		"JWKS_ISSUER=https://id.invalid", "JWKS_AUDIENCE=ecp",
 		"BACKUP_TO=s3://backups?endpoint=http://127.0.0.1:1", "AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=" + k.hide("the key of the bucket", "s3"+rand.Text()),
 	}
 	for i := range c.options {

@@ -39,6 +39,7 @@ const titles: Record<string, string> = {
   PartitionsOverdue: "The archive needs new partitions",
   PreferenceIneffective: "Traffic does not stay near its proxies",
   ProtectionRemoved: "A rollback removed a protection",
+  ProviderKeysMissing: "A node lacks the identity provider's keys",
   ProxiesLagging: "Proxies are slow to apply changes",
   ProxiesLost: "Proxies are disconnected",
   ProxiesMisconfigured: "Proxies are misconfigured",

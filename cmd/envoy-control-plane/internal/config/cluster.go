@@ -27,7 +27,7 @@ func ClusterConfig(c *Config) cluster.Config {
 	return cluster.Config{
 		NodeID: c.NodeID, DataDir: c.DataDir, Bind: c.Bind, Advertise: c.Advertise,
 		RaftPort: c.RaftPort, GossipPort: c.GossipPort, Join: c.join, StartWithoutDNS: c.StartWithoutDNS,
-		NoNewCluster: c.Identity.noNewCluster(), BootstrapExpect: c.bootstrapExpect, InitialMembers: c.initialMembers,
+		BootstrapExpect: c.bootstrapExpect, InitialMembers: c.initialMembers,
 		Restore: c.restore, FromCluster: c.fromCluster, Autoscaled: c.autoscaled,
 		Region: c.Region, Zone: c.zone, PreferLeader: c.preferLeader,
 		NonVoter: !c.voter, StaleAfter: c.staleAfter, FinalizeAfter: c.finalizeAfter,

@@ -224,7 +224,7 @@ func (i *Identity) readSecrets(getenv func(string) string) []error {
 	if i.JWTSecretFile != "" && len(i.JWTSecrets) == 0 {
 		wrong = append(wrong, fmt.Errorf("--jwt-secret-file: %s is empty", i.JWTSecretFile))
 	}
-	return append(wrong, i.provider.check()...)
+	return append(wrong, i.checkProvider()...)
 }
 
 // Authenticates reports whether users prove who they are.

@@ -125,7 +125,7 @@ func (i *Identity) singleSignOn(ctx context.Context, log *slog.Logger) api.Login
 	transport.TLSClientConfig = &tls.Config{RootCAs: l.roots, MinVersion: tls.VersionTLS12}
 	claims := claimNames(l.claims)
 	// Tokens that --jwks-url or --jwks-file already accepts from this provider keep their meaning.
-	issuer := cmp.Or(i.provider.issuer, i.JWTIssuer)
+	issuer := i.providerIssuer()
 	if len(l.claims) == 0 && i.provider.exists() && strings.TrimSuffix(issuer, "/") == strings.TrimSuffix(l.issuer, "/") {
 		claims = claimNames(i.provider.claims)
 		claims.Role = cmp.Or(claims.Role, "role")

@@ -120,9 +120,9 @@ func (c *Config) value(f *pflag.Flag) string {
 	case "proxy-metrics":
 		return cmp.Or(strings.Join(c.StoredMetrics(), ","), noMetrics)
 	case "jwks-issuer":
-		return cmp.Or(c.Identity.provider.issuer, c.Identity.JWTIssuer)
+		return c.Identity.providerIssuer()
 	case "jwks-audience":
-		return cmp.Or(c.Identity.provider.audience, c.Identity.JWTAudience)
+		return c.Identity.providerAudience()
 	case "jwks-claims", "oidc-claims":
 		return strings.Trim(f.Value.String(), "[]")
 	}

@@ -97,7 +97,7 @@ func TestPrintedSettingsHaveNoSecrets(t *testing.T) {
 	} {
 		// The default node ID is the hostname, which may contain any text.
 		found, stderr := printConfig(t, 0, "--bind", "127.0.0.1", "--node-id", "n1", "--database-url", url,
-			"--jwks-url", "https://u:hidden@idp/keys?appid=1&client_secret=hidden")
+			"--jwks-url", "https://u:hidden@idp/keys?appid=1&client_secret=hidden", "--jwks-issuer", "idp", "--jwks-audience", "ecp")
 		if got := found["database-url"].Value; got != want || found["database-read-url"].Value != want {
 			t.Errorf("%s is printed as %s, want %s", url, got, want)
 		}

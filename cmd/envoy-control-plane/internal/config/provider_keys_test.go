@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"crypto/ed25519"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,6 +19,9 @@ import (
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/org/envoy-control-plane/api"
+	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/jwks"
 )
 
 // testKey is a provider's key with an ID.
@@ -193,18 +198,50 @@ func TestOnlyAKeySetWithdrawsKeys(t *testing.T) {
 	}
 }
 
-func TestWarningForPlainHTTP(t *testing.T) {
-	for at, want := range map[string]int{
-		"http://ann:hunter2@id.invalid/keys": 1, "https://id.invalid/keys": 0, "http://localhost/keys": 0, "http://[::1]/keys": 0,
+func TestKeysAreRetriedUntilTheFirstFetch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		key := newTestKey("k1", 1)
+		s, keys := watchKeys(t, "<html>down</html>")
+		if err := key.verify(keys); !errors.Is(err, api.ErrKeysUnavailable) {
+			t.Errorf("without keys: %v", err)
+		}
+		time.Sleep(time.Minute)
+		s.publish(keySet(key.jwk("")))
+		time.Sleep(12 * time.Second)
+		causesNoFetch := &jwt.Token{Valid: true, Header: map[string]any{"alg": "EdDSA", "kid": "k1"}}
+		if _, err := keys(causesNoFetch); err != nil {
+			t.Errorf("after the outage: %v", err)
+		}
+
+		s.publish("<html>down</html>")
+		failures := s.logged("cannot fetch")
+		time.Sleep(5 * time.Minute)
+		if s.logged("cannot fetch") > failures {
+			t.Error("the retries continue although the node has keys")
+		}
+		if err := newTestKey("other", 2).verify(keys); !errors.Is(err, jwks.ErrUnknownKey) {
+			t.Errorf("an unknown key during a later outage: %v", err)
+		}
+	})
+}
+
+func TestKeysAreNotRedirectedToPlainHTTP(t *testing.T) {
+	t.Parallel()
+	key := newTestKey("k1", 1)
+	publish := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, keySet(key.jwk(""))) })
+	for target, want := range map[*httptest.Server]error{
+		httptest.NewServer(publish):    api.ErrKeysUnavailable,
+		httptest.NewTLSServer(publish): nil,
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			s := &keyServer{body: keySet(goodKey)}
-			if _, err := remoteKeys(t.Context(), slog.New(slog.NewTextHandler(s, nil)), at, s); err != nil {
-				t.Fatal(err)
-			}
-			if s.logged("plain HTTP") != want || s.logged("hunter2") > 0 {
-				t.Errorf("%s: the log is %q", at, s.log.String())
-			}
-		})
+		front := httptest.NewTLSServer(http.RedirectHandler(target.URL, http.StatusFound))
+		t.Cleanup(target.Close)
+		t.Cleanup(front.Close)
+		keys, err := remoteKeys(t.Context(), slog.New(slog.DiscardHandler), front.URL, front.Client().Transport)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := key.verify(keys); !errors.Is(err, want) {
+			t.Errorf("from %s: got %v, want %v", target.URL, err, want)
+		}
 	}
 }

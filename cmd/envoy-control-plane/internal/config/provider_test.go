@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/golang-jwt/jwt/v5"
+	"github.com/spf13/pflag"
 )
 
 func TestSyntaxErrorInJWKSFile(t *testing.T) {
@@ -49,5 +51,61 @@ func TestKeysThatNobodyKnows(t *testing.T) {
 	}
 	if _, err := keys(&jwt.Token{Header: map[string]any{"alg": "EdDSA", "kid": "k1"}}); err != nil {
 		t.Errorf("the key beside them: %v", err)
+	}
+}
+
+func identityOf(t *testing.T, args string) *Identity {
+	t.Helper()
+	i := &Identity{}
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	i.register(flags)
+	if err := flags.Parse(strings.Fields(args)); err != nil {
+		t.Fatal(err)
+	}
+	return i
+}
+
+func TestProviderSettings(t *testing.T) {
+	t.Parallel()
+	const file, both = "--jwks-file keys ", " --jwks-issuer i --jwks-audience a"
+	for args, want := range map[string]string{
+		"":                                       "",
+		file + both:                              "",
+		file + "--jwt-issuer i --jwt-audience a": "",
+		file + "--jwks-issuer i --jwks-audience *": "",
+		file:                      "--jwks-issuer --jwks-audience",
+		file + "--jwks-issuer i":  "--jwks-audience",
+		file + "--jwt-audience a": "--jwks-issuer",
+		file + "--jwks-issuer * --jwks-audience a": "--jwks-issuer",
+
+		"--jwks-url https://id.invalid/keys":                   "--jwks-issuer --jwks-audience",
+		"--jwks-url https://id.invalid/keys" + both:            "",
+		"--jwks-url http://localhost/keys" + both:              "",
+		"--jwks-url http://[::1]/keys" + both:                  "",
+		"--jwks-url http://ann:hunter2@id.invalid/keys" + both: "--jwks-url",
+	} {
+		wrong := identityOf(t, args).checkProvider()
+		var named []string
+		for _, err := range wrong {
+			flag, _, _ := strings.Cut(err.Error(), ":")
+			named = append(named, flag)
+		}
+		if strings.Join(named, " ") != want || strings.Contains(fmt.Sprint(wrong), "hunter2") {
+			t.Errorf("%s: got %v, want errors for %q", args, wrong, want)
+		}
+	}
+}
+
+func TestProviderAudience(t *testing.T) {
+	t.Parallel()
+	for args, want := range map[string]string{
+		"--jwt-audience own":                     "own",
+		"--jwt-audience own --jwks-audience ecp": "ecp",
+		"--jwt-audience own --jwks-audience *":   "",
+	} {
+		signed, err := identityOf(t, args).Signed(t.Context(), slog.New(slog.DiscardHandler))
+		if err != nil || signed.Provider.Audience != want || signed.Audience != "own" {
+			t.Errorf("%s: got %+v, %v", args, signed, err)
+		}
 	}
 }

@@ -12,31 +12,14 @@ type Warning struct{ Setting, Text string }
 
 // What a warning can be about.
 const (
-	JWKSAudience = "jwks-audience"
-	JWKSIssuer   = "jwks-issuer"
-	DataDir      = "data-dir"
+	DataDir = "data-dir"
 )
 
 // Warnings returns them for a node that is about to start.
 func (c *Config) Warnings() []Warning {
-	found := c.Identity.provider.warnings(c.Identity.JWTIssuer, c.Identity.JWTAudience)
+	var found []Warning
 	if file := readableByOthers(c.DataDir); file != "" {
 		found = append(found, Warning{DataDir, fmt.Sprintf("--data-dir: other users on this host can read %s; run chmod -R o= %s", file, c.DataDir)})
-	}
-	return found
-}
-
-// warnings names what does not tie the provider's tokens to this cluster. OpenID Connect wants both checked.
-func (p *provider) warnings(jwtIssuer, jwtAudience string) []Warning {
-	var found []Warning
-	if !p.exists() {
-		return nil
-	}
-	if p.audience == "" && jwtAudience == "" {
-		found = append(found, Warning{JWKSAudience, "--jwks-audience is missing: tokens that the identity provider issues for other applications are accepted"})
-	}
-	if p.issuer == "" && jwtIssuer == "" {
-		found = append(found, Warning{JWKSIssuer, "--jwks-issuer is missing: tokens from other issuers that use the same keys are accepted"})
 	}
 	return found
 }

@@ -1,7 +1,9 @@
 package jwks
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -19,19 +21,25 @@ import (
 const (
 	// refreshInterval is the time between regular fetches, and thus how long a withdrawn key can last.
 	refreshInterval = 10 * time.Minute
+	// retryInterval replaces refreshInterval until a fetch has succeeded.
+	retryInterval = 10 * time.Second
 	// demandInterval is the minimum time between the fetches that tokens cause. Anybody can send a token.
 	demandInterval = 10 * time.Second
 	fetchTimeout   = 5 * time.Second
 	// maxSetBytes is how much of a response is read.
-	maxSetBytes = 4 << 20
+	maxSetBytes  = 4 << 20
+	maxRedirects = 10
 )
 
-// Remote is the key set at a URL. It is empty until a fetch has succeeded.
+// ErrNotFetched means that no fetch has succeeded yet, so that no token can be checked.
+var ErrNotFetched = errors.New("the keys have not been fetched yet")
+
+// Remote is the key set at a URL.
 type Remote struct {
 	url    string
 	client *http.Client
 	log    *slog.Logger
-	set    atomic.Pointer[Set]
+	set    atomic.Pointer[Set] // nil until a fetch has succeeded
 	demand *rate.Limiter
 	// fetching has an element during a fetch, so that an older response never replaces a newer one.
 	fetching chan struct{}
@@ -39,16 +47,29 @@ type Remote struct {
 
 // NewRemote returns a Remote without contacting the provider.
 func NewRemote(at *url.URL, transport http.RoundTripper, log *slog.Logger) *Remote {
-	r := &Remote{
-		url: at.String(), client: &http.Client{Transport: transport}, log: log.With("url", at.Redacted()),
+	return &Remote{
+		url: at.String(), client: &http.Client{Transport: transport, CheckRedirect: checkRedirect},
+		log:    log.With("url", at.Redacted()),
 		demand: rate.NewLimiter(rate.Every(demandInterval), 1), fetching: make(chan struct{}, 1),
 	}
-	r.set.Store(&Set{})
-	return r
+}
+
+// checkRedirect keeps a fetch on HTTPS, because anybody on the network path could otherwise replace the keys.
+func checkRedirect(next *http.Request, via []*http.Request) error {
+	switch {
+	case via[len(via)-1].URL.Scheme == "https" && next.URL.Scheme != "https":
+		return errors.New("the provider redirects from HTTPS to plain HTTP")
+	case len(via) >= maxRedirects:
+		return errors.New("the provider redirects too often")
+	}
+	return nil
 }
 
 // Run refreshes the keys regularly until ctx ends.
 func (r *Remote) Run(ctx context.Context) {
+	for r.set.Load() == nil && wait.Sleep(ctx, retryInterval) {
+		r.Refresh(ctx)
+	}
 	for wait.Sleep(ctx, refreshInterval) {
 		r.Refresh(ctx)
 	}
@@ -61,11 +82,19 @@ func (r *Remote) Refresh(ctx context.Context) { r.refreshIf(ctx, func() bool { r
 // providers that reuse an ID for a new key. A token that is marked as valid causes no fetch.
 func (r *Remote) Key(ctx context.Context, token *jwt.Token) (any, error) {
 	if !token.Valid {
-		if _, err := jwt.Parse(token.Raw, r.set.Load().Key, jwt.WithoutClaimsValidation()); err != nil {
+		if _, err := jwt.Parse(token.Raw, r.cachedKey, jwt.WithoutClaimsValidation()); err != nil {
 			r.refreshIf(ctx, r.demand.Allow)
 		}
 	}
-	return r.set.Load().Key(token)
+	return r.cachedKey(token)
+}
+
+func (r *Remote) cachedKey(token *jwt.Token) (any, error) {
+	set := r.set.Load()
+	if set == nil {
+		return nil, ErrNotFetched
+	}
+	return set.Key(token)
 }
 
 // refreshIf waits for a running fetch, which may bring the caller's key, and then fetches if isDue.
@@ -78,8 +107,11 @@ func (r *Remote) refreshIf(ctx context.Context, isDue func() bool) {
 	set, err := r.fetch(ctx)
 	switch {
 	case err == nil:
-		set.LogDropped(r.log, r.set.Swap(set))
-	case ctx.Err() == nil:
+		set.LogDropped(r.log, cmp.Or(r.set.Swap(set), &Set{}))
+	case ctx.Err() != nil:
+	case r.set.Load() == nil:
+		r.log.Error("cannot fetch the identity provider's keys, so this node cannot check its tokens", "error", err)
+	default:
 		r.log.Error("cannot fetch the identity provider's keys; cached keys remain valid", "error", err)
 	}
 }

@@ -11,7 +11,7 @@ func newWarningCollector(all []config.Warning) prometheus.Collector {
 	gauge := prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "ecp_unsafe_setting", Help: "1 if a setting of this node allows unauthorized access, 0 otherwise.",
 	}, []string{"setting"})
-	for _, setting := range []string{config.JWKSAudience, config.JWKSIssuer, config.DataDir} {
+	for _, setting := range []string{config.DataDir} {
 		gauge.WithLabelValues(setting)
 	}
 	for _, w := range all {

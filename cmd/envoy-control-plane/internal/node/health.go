@@ -22,6 +22,9 @@ func (s *server) findings() []diagnosis.Finding {
 	if n := s.xds.UndecryptableSecrets(); n > 0 {
 		out = append(out, diagnosis.Finding{Code: diagnosis.SecretsUnreadable, Cause: fmt.Sprintf(lacksKey, n)})
 	}
+	if cause := s.api.ProviderKeysProblem(); cause != "" {
+		out = append(out, diagnosis.Finding{Code: diagnosis.ProviderKeysMissing, Cause: cause})
+	}
 	if s.archive != nil {
 		if err := s.archive.AuditError(time.Now()); err != nil {
 			out = append(out, diagnosis.Finding{Code: diagnosis.AuditEntriesWaiting, Cause: err.Error()})

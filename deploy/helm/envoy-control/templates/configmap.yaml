@@ -109,7 +109,7 @@ data:
     {{- if .url }}
       {{- $_ := set $data "JWKS_URL" .url }}
       {{- $_ := set $data "JWT_ISSUER" .issuer }}
-      {{- $_ := set $data "JWT_AUDIENCE" .audience }}
+      {{- $_ := set $data (eq .audience "*" | ternary "JWKS_AUDIENCE" "JWT_AUDIENCE") .audience }}
     {{- end }}
   {{- end }}
   {{- with .Values.acme.directories }}

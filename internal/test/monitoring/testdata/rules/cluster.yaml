@@ -517,7 +517,7 @@ tests:
   - name: "UnsafeSetting fires"
     interval: 1m
     input_series:
-      - series: 'ecp_unsafe_setting{job="envoy-control-plane", instance="a", setting="jwks-audience"}'
+      - series: 'ecp_unsafe_setting{job="envoy-control-plane", instance="a", setting="data-dir"}'
         values: '1x60'
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertname="UnsafeSetting", alertstate="firing"})
@@ -528,7 +528,7 @@ tests:
   - name: "UnsafeSetting stays silent: no setting is"
     interval: 1m
     input_series:
-      - series: 'ecp_unsafe_setting{job="envoy-control-plane", instance="a", setting="jwks-audience"}'
+      - series: 'ecp_unsafe_setting{job="envoy-control-plane", instance="a", setting="data-dir"}'
         values: '0x60'
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertname="UnsafeSetting", alertstate="firing"})
