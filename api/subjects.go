@@ -104,7 +104,7 @@ func (s *Server) newSubjects() *subjects {
 	})
 	x.admin = admin.New(node, admin.Deps{
 		Cluster: deps.Cluster, History: x.history, Sealer: deps.Secrets, Signer: deps.Signer,
-		Keys: deps.Keys, Diagnose: deps.Diagnose,
+		Keys: deps.Keys, Diagnose: deps.Diagnose, BackUp: deps.BackUp,
 	})
 	return x
 }

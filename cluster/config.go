@@ -87,6 +87,8 @@ type Config struct {
 	// BackupSettings describes the scheduled backups that the node would take as leader, without
 	// credentials. It is empty if there are none. Reports compare it between nodes.
 	BackupSettings string
+	// DefaultBackups means that those backups go to the node's default directory.
+	DefaultBackups bool
 	// Warnings name settings with which the node accepts clients that it should refuse.
 	Warnings []string
 

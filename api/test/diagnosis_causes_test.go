@@ -181,7 +181,7 @@ func TestProblemsOfBackupSettings(t *testing.T) {
 		x.get(path).lists()
 	}
 	x.setBackups(none, here)
-	contains(t, x.get(path).lists(stopped), "the leader n1 has no --backup-to", "n2")
+	contains(t, x.get(path).lists(stopped), "off on the leader n1", "n2")
 	x.setBackups(here, none)
 	contains(t, x.get(path).lists(differ), "backups would stop")
 	x.setBackups(here, there)

@@ -2,8 +2,10 @@ package api_test
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/base64"
+	"errors"
 	"strconv"
 	"strings"
 	"testing"
@@ -232,6 +234,38 @@ func TestRestoreKeepsNewAccessRules(t *testing.T) {
 		}
 		if due := r.due(); due[max(c.served, want.Stable)] != 1 {
 			t.Errorf("%s: the proxy is assigned to %v", c.name, due)
+		}
+	}
+}
+
+func TestRestoreBacksUpFirst(t *testing.T) {
+	t.Parallel()
+	for _, failure := range []error{nil, errors.New("the bucket is down")} {
+		saved := make(chan *fsm.State, 3)
+		r := newRig(t, func(_ *rig, _ *api.Config, d *api.Deps) {
+			d.BackUp = func(_ context.Context, st *fsm.State) (string, error) {
+				saved <- st
+				return "/backups/before", failure
+			}
+		})
+		backup := string(r.get(snapshotPath).raw)
+		r.put("/api/v1/tenants/later", "{}")
+		headers := []string{"Content-Type", wire.MediaSnapshot, wire.HeaderIdempotencyKey, "once"}
+		r.put(snapshotPath+"?dry_run=true", backup, headers[:2]...).is(200)
+		done := decoded[wire.Restored](r.put(snapshotPath, backup, headers...), 200)
+		if len(saved) != 1 {
+			t.Fatalf("a dry run and a restore made %d backups", len(saved))
+		}
+		_, wasSaved := (<-saved).Tenant("later")
+		if _, remains := r.ledger.state().Tenant("later"); remains || !wasSaved {
+			t.Errorf("the newer tenant remains: %t, was saved: %t", remains, wasSaved)
+		}
+		failed := failure != nil
+		if strings.Contains(done.Warning, "the bucket is down") != failed || (done.SavedTo == "") != failed {
+			t.Errorf("with the error %v: %+v", failure, done)
+		}
+		if again := decoded[wire.Restored](r.put(snapshotPath, backup, headers...), 200); again.SavedTo != "" {
+			t.Errorf("a replay names a backup of the restored state: %+v", again)
 		}
 	}
 }

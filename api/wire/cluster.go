@@ -167,8 +167,11 @@ type Restored struct {
 	Epoch  string       `json:"epoch"`
 	From   RestoredFrom `json:"from"`
 	DryRun bool         `json:"dry_run"`
-	// Warning is set if the node cannot decrypt some of the backup's secrets.
+	// Warning is set if the node cannot decrypt some of the backup's secrets, or could not back up
+	// the state that the restore replaced.
 	Warning string `json:"warning,omitempty"`
+	// SavedTo is the location of the backup of the state that the restore replaced, if there is one.
+	SavedTo string `json:"saved_to,omitempty"`
 	// Paused lists the fleets whose latest revision was not yet stable in the backup, and is nil if
 	// there are none. It is a pointer so that Restored stays comparable.
 	Paused *[]PausedFleet `json:"paused,omitempty"`

@@ -74,7 +74,7 @@ func (d *directory) Put(ctx context.Context, name string, size int64, r io.Reade
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()
-	n, err := io.Copy(f, r)
+	n, err := copyInSteps(f, r)
 	if err == nil && n != size {
 		err = fmt.Errorf("copied %d bytes, but expected %d", n, size)
 	}
@@ -97,6 +97,24 @@ func (d *directory) Put(ctx context.Context, name string, size int64, r io.Reade
 		return fmt.Errorf("write backup: %w", err)
 	}
 	return nil
+}
+
+// syncEvery limits the unwritten data, behind which Raft's writes to the same disk would wait.
+const syncEvery = 8 << 20
+
+// copyInSteps is io.Copy with a sync after every syncEvery bytes.
+func copyInSteps(f *os.File, r io.Reader) (int64, error) {
+	var total int64
+	for {
+		n, err := io.Copy(f, io.LimitReader(r, syncEvery))
+		total += n
+		if err != nil || n < syncEvery {
+			return total, err
+		}
+		if err := f.Sync(); err != nil {
+			return total, err
+		}
+	}
 }
 
 // Open implements Target.

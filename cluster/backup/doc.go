@@ -9,7 +9,10 @@
 // Backups from another branch of the cluster's history, such as a clone's, count for neither the
 // schedule nor retention (lineage.go).
 //
-// A Keeper does all its work in Run, on one goroutine, and does not block the state machine.
+// The default target is a directory of each node, whose size is limited (local.go). A new leader
+// continues the schedule from the backups in its own directory.
+//
+// A Keeper does one thing at a time, and does not block the state machine.
 //
 // The package must never remove files that this cluster did not write, never remove the newest
 // verified backup, and remove nothing until a verified backup exists. Problems with the target must

@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,6 +36,8 @@ type Config struct {
 	// KeepFor are kept too.
 	Keep    int
 	KeepFor time.Duration
+	// KeepDays is the number of past days, in UTC, whose last backup is kept too.
+	KeepDays int
 }
 
 // Cluster is the part of cluster.Node that a Keeper uses.
@@ -65,7 +68,11 @@ type Keeper struct {
 	metrics *metrics
 	// retry is retryFirst, shorter in tests.
 	retry time.Duration
-	// lineage is used only by Run. It is a pointer so that Keeper stays comparable.
+	// local is the target if that is the default directory, otherwise nil.
+	local *localDirectory
+	// busy is the lock for the target and lineage. It is a channel so that a wait can be cancelled.
+	busy chan struct{}
+	// lineage is a pointer so that Keeper stays comparable.
 	lineage *lineage
 
 	mu sync.Mutex
@@ -78,6 +85,8 @@ type Keeper struct {
 // New makes a Keeper.
 func New(cfg Config, deps Deps) *Keeper {
 	k := &Keeper{cfg: cfg, log: deps.Log, cluster: deps.Cluster, signer: deps.Signer, retry: retryFirst, lineage: &lineage{}}
+	k.local, _ = cfg.Target.(*localDirectory)
+	k.busy = make(chan struct{}, 1)
 	k.metrics = newMetrics(deps.Registry, k)
 	if b, ok := cfg.Target.(*bucket); ok && b.chain != nil {
 		b.chain.setLogger(deps.Log)
@@ -87,6 +96,13 @@ func New(cfg Config, deps Deps) *Keeper {
 
 // Run makes backups while the node leads, until ctx ends.
 func (k *Keeper) Run(ctx context.Context) error {
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if k.local != nil {
+		watcher.Go(func() { k.watchSpace(ctx) })
+	}
 	return k.cluster.WhileLeading(ctx, func(ctx context.Context, _ uint64) error {
 		k.begin()
 		defer k.end()
@@ -95,9 +111,48 @@ func (k *Keeper) Run(ctx context.Context) error {
 	})
 }
 
+// BackUp stores a state outside the schedule, on any node, and returns the backup's location. It
+// returns when ctx ends, even if the target hangs.
+func (k *Keeper) BackUp(ctx context.Context, st *fsm.State) (string, error) {
+	if err := k.lock(ctx); err != nil {
+		return "", err
+	}
+	var made Backup
+	done := make(chan error, 1)
+	go func() {
+		defer k.unlock()
+		var err error
+		made, err = k.newTerm().make(ctx, st)
+		done <- err
+	}()
+	select {
+	case <-ctx.Done():
+		return "", context.Cause(ctx)
+	case err := <-done:
+		if err != nil {
+			return "", err
+		}
+	}
+	return strings.TrimSuffix(k.cfg.Target.String(), "/") + "/" + made.Name, nil
+}
+
+func (k *Keeper) lock(ctx context.Context) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	select {
+	case k.busy <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (k *Keeper) unlock() { <-k.busy }
+
 // lead follows the schedule until ctx ends.
 func (k *Keeper) lead(ctx context.Context) {
-	t := &term{Keeper: k, checked: map[string]error{}}
+	t := k.newTerm()
 	retry := k.retry
 	for ctx.Err() == nil {
 		id := k.cluster.State().Identity().GetClusterId()
@@ -132,9 +187,15 @@ type term struct {
 	state *fsm.State
 }
 
+func (k *Keeper) newTerm() *term { return &term{Keeper: k, checked: map[string]error{}} }
+
 // round makes a backup if one is due, then removes old ones. It returns when the next one
 // is due.
 func (t *term) round(ctx context.Context, cluster string) (due time.Time, err error) {
+	if err := t.lock(ctx); err != nil {
+		return due, err
+	}
+	defer t.unlock()
 	found, err := t.list(ctx, cluster)
 	if err != nil {
 		return due, err
@@ -151,6 +212,12 @@ func (t *term) round(ctx context.Context, cluster string) (due time.Time, err er
 	made, err := t.make(ctx, t.cluster.State())
 	if err != nil {
 		return due, err
+	}
+	if t.local != nil { // make may have removed some
+		if found, err = t.list(ctx, cluster); err != nil {
+			return due, err
+		}
+		found = slices.DeleteFunc(found, func(b Backup) bool { return b.Name == made.Name })
 	}
 	t.succeeded(made, t.tidy(ctx, found, made))
 	return made.At.Add(t.cfg.Every), nil

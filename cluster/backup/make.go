@@ -29,6 +29,9 @@ func (t *term) make(ctx context.Context, st *fsm.State) (Backup, error) {
 	}
 	b := Backup{Cluster: st.Identity().GetClusterId(), At: start.UTC().Truncate(time.Second), Index: st.Index(), SHA256: sum, Size: size}
 	b.Name = nameOf(b.Cluster, b.At, b.Index, b.SHA256)
+	if err := t.makeRoom(ctx, b); err != nil {
+		return Backup{}, err
+	}
 	if err := t.put(ctx, b, write); err != nil {
 		return Backup{}, err
 	}
@@ -47,6 +50,7 @@ func (t *term) make(ctx context.Context, st *fsm.State) (Backup, error) {
 	t.metrics.made.Inc()
 	t.metrics.seconds.Observe(took.Seconds())
 	t.log.Info("backup created", "target", t.cfg.Target.String(), "name", b.Name, "index", b.Index, "bytes", b.Size, "took", took.Round(time.Millisecond))
+	t.trim(ctx, 0)
 	return b, nil
 }
 

@@ -1,6 +1,10 @@
 package backup
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"math"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
 
 // metrics are about the backups that this node has made, or has seen as leader.
 type metrics struct {
@@ -31,13 +35,8 @@ func newMetrics(registry prometheus.Registerer, k *Keeper) *metrics {
 	registry.MustRegister(m.made, m.failures, m.seconds, m.kept,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "ecp_backup_last_success_timestamp_seconds",
-			Help: "Timestamp of the newest backup that this node has verified, or 0 if there is none. Use the maximum across all nodes.",
-		}, func() float64 {
-			if last := k.newestKnown(); last.Name != "" {
-				return float64(last.At.Unix())
-			}
-			return 0
-		}),
+			Help: "Timestamp of the newest backup that this node has verified, or 0 if there is none (NaN on a follower without --backup-to). Use the maximum across all nodes.",
+		}, k.lastSuccess),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "ecp_backup_interval_seconds", Help: "Interval between backups (--backup-every).",
 		}, func() float64 { return k.cfg.Every.Seconds() }),
@@ -46,4 +45,16 @@ func newMetrics(registry prometheus.Registerer, k *Keeper) *metrics {
 		}, func() float64 { return float64(k.newestKnown().Size) }),
 	)
 	return m
+}
+
+// lastSuccess returns the time of the newest verified backup. A follower with the default target
+// expects none, since the leader may be an older release, so it must not trigger BackupTooOld.
+func (k *Keeper) lastSuccess() float64 {
+	if last := k.newestKnown(); last.Name != "" {
+		return float64(last.At.Unix())
+	}
+	if k.local != nil && k.Report() == nil {
+		return math.NaN()
+	}
+	return 0
 }

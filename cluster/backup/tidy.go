@@ -91,14 +91,23 @@ func (t *term) old(found []Backup, good Backup) []Backup {
 	newestFirst(found)
 	var out []Backup
 	kept := 1 // good
+	lastDay := dayOf(good)
+	firstDay := lastDay - int64(t.cfg.KeepDays)
 	for _, b := range found {
+		intact := t.checked[b.Name] == nil
+		day := dayOf(b)
+		lastOfItsDay := firstDay <= day && day < lastDay
 		switch {
 		case b.Name == good.Name:
-		case t.checked[b.Name] == nil && kept < t.cfg.Keep:
+		case intact && (kept < t.cfg.Keep || lastOfItsDay):
 			kept++
+			lastDay = min(lastDay, day)
 		case time.Since(b.At) >= t.cfg.KeepFor:
 			out = append(out, b)
 		}
 	}
 	return out
 }
+
+// dayOf returns the number of a backup's day in UTC.
+func dayOf(b Backup) int64 { return b.At.Unix() / (24 * 60 * 60) }

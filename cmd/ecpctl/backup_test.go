@@ -120,3 +120,27 @@ func TestRestoreNamesTheServedRevision(t *testing.T) {
 		ecpctl(t, s.url, "", "restore", "main.go", "--yes").exits(cli.ExitDone).prints(want)
 	}
 }
+
+func TestBackupWithoutAQuorum(t *testing.T) {
+	t.Parallel()
+	s := newCanned(t)
+	s.onFunc("GET /cluster/snapshot", func(w http.ResponseWriter, r *http.Request, _ []byte) {
+		if r.URL.Query().Get("consistency") == "strong" {
+			reply(w, http.StatusServiceUnavailable, wire.Problem{Code: wire.CodeNoLeader})
+			return
+		}
+		sum := sha256.Sum256([]byte("local"))
+		w.Header().Set(wire.HeaderDigest, "sha-256=:"+base64.StdEncoding.EncodeToString(sum[:])+":")
+		_, _ = io.WriteString(w, "local")
+	})
+	file := filepath.Join(t.TempDir(), "a.snapshot")
+	ecpctl(t, s.url, "", "backup", file, "--timeout", "1ms", "--strong").exits(cli.ExitFailed).complains("no_leader")
+	if left, err := os.ReadDir(filepath.Dir(file)); err != nil || len(left) > 0 {
+		t.Errorf("--strong has left %v, %v", left, err)
+	}
+	r := ecpctl(t, s.url, "", "backup", file, "--timeout", "1ms", "-o", "json").exits(cli.ExitUnconfirmed)
+	r.complains("may lack acknowledged writes", "no_leader")
+	if saved, err := os.ReadFile(file); string(saved) != "local" || !decode[client.Backup](r).Stale {
+		t.Errorf("saved %q, %v, and printed %s", saved, err, r.out)
+	}
+}

@@ -29,8 +29,8 @@ standard error. --limit still applies, so use --limit 0 to export a whole report
 --follow, but not with --watch.
 
 Exit codes: 0 success, 1 request rejected or failed, 2 usage error, 3 --wait timed out, the rollout
-paused, a site stays broken or status found a problem, 4 rejected by a proxy, rolled back or a new
-backend stays down, 5 diff --exit-code found a difference.`
+paused, a site stays broken, status found a problem or a backup lacks a quorum, 4 rejected by a proxy,
+rolled back or a new backend stays down, 5 diff --exit-code found a difference.`
 
 const rootExamples = `  ecpctl expose shop.example.com 10.0.0.5:8080 --accept-terms
   ecpctl status

@@ -21,6 +21,8 @@
 # snapshot, so a stolen set does not reveal them without the key file. Kubernetes Secrets
 # are therefore not copied: keep the key file and the JWT secret in a vault. Use the
 # bucket's lifecycle rules to delete old sets from S3.
+#
+# Without a quorum, the set has one node's local state, no set is deleted, and the exit code is 3.
 set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=common.sh
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"
@@ -61,7 +63,10 @@ partial=$(mktemp -d "$to/.partial-XXXXXX")
 trap 'rm -rf "$partial"' EXIT
 
 ecpctl cluster -o json >"$partial/cluster.json"
-index=$(ecpctl backup "$partial/state.snapshot" --verify -o json | field .index)
+status=0
+saved=$(ecpctl backup "$partial/state.snapshot" --verify -o json) || status=$?
+[ "$status" = 0 ] || [ "$status" = 3 ] || exit "$status"
+index=$(field .index <<<"$saved")
 if $archive; then
   # After the snapshot, so that the dump has everything that the cluster had archived by then.
   pg_dump --format=custom --no-owner --no-privileges --file="$partial/archive.dump" "$(libpq_url "$DATABASE_URL")"
@@ -81,7 +86,9 @@ if [ -n "$bucket" ]; then
   say "copied to ${bucket%/}/${set##*/}"
 fi
 
-if [ "$keep" -gt 0 ]; then
+if [ "$status" = 3 ]; then
+  say "no quorum has confirmed this set, so it may lack recent writes; older sets are kept"
+elif [ "$keep" -gt 0 ]; then
   mapfile -t sets < <(find "$to" -maxdepth 1 -type d -name 'ecp-*Z-*' | sort)
   for old in "${sets[@]:0:$((${#sets[@]} > keep ? ${#sets[@]} - keep : 0))}"; do
     rm -rf "$old"
@@ -89,3 +96,4 @@ if [ "$keep" -gt 0 ]; then
   done
 fi
 printf '%s\n' "$set"
+exit "$status"

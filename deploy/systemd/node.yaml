@@ -11,10 +11,9 @@ xds-tls: only
 database-url: postgres://ecp_writer@db-1.example.com,db-2.example.com/envoy_control?target_session_attrs=read-write
 database-read-url: postgres://ecp_reader@db-2.example.com,db-1.example.com/envoy_control?target_session_attrs=prefer-standby
 
-# An S3 bucket, or a directory shared by all hosts.
+# An S3 bucket, or a directory shared by all hosts. By default, backups stay on the leader's disk.
 backup-to: s3://ecp-backups/prod?region=eu-central-1
 backup-every: 1h
-backup-keep: 48
 
 log-level: info
 log-format: json

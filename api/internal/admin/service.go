@@ -23,7 +23,8 @@ type Deps struct {
 	// Sealer and Signer are nil without a secrets key.
 	Sealer seal.Sealer
 	Signer fsm.Signer
-	// Keys and Diagnose are the functions in api.Deps. Both may be nil.
+	// BackUp, Keys and Diagnose are the functions in api.Deps. Each may be nil.
+	BackUp   func(context.Context, *fsm.State) (string, error)
 	Keys     func(context.Context, *fsm.State) *wire.ClusterKeys
 	Diagnose func(context.Context) (*fsmpb.ClusterReport, map[string]diagnosis.Node)
 }

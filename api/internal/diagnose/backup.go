@@ -34,7 +34,7 @@ func (k *checkup) checkBackupSettings(report *fsmpb.ClusterReport, nodes map[str
 		switch settings := nodes[n.GetId()].BackupSettings; {
 		case settings == nil || *settings == *leader:
 		case *leader == "":
-			cause := fmt.Sprintf("no backups are taken, because the leader %s has no --backup-to; node %s has it", report.GetLeader(), n.GetId())
+			cause := fmt.Sprintf("no backups are taken, because they are off on the leader %s; node %s has another --backup-to", report.GetLeader(), n.GetId())
 			k.Add(diagnosis.BackupsStopped, diagnosis.Cluster(), cause, showCluster)
 			return
 		case !n.GetVoter(): // it cannot become the leader
@@ -45,7 +45,7 @@ func (k *checkup) checkBackupSettings(report *fsmpb.ClusterReport, nodes map[str
 		}
 	}
 	if len(lacking) > 0 {
-		cause := fmt.Sprintf("node %s has no --backup-to, so backups would stop if it became the leader", oneOfMany(lacking[0], len(lacking)))
+		cause := fmt.Sprintf("node %s takes no backups, so backups would stop if it became the leader", oneOfMany(lacking[0], len(lacking)))
 		k.Add(diagnosis.BackupSettingsDiffer, diagnosis.Cluster(), cause, showCluster)
 	}
 	if len(different) > 0 {

@@ -381,12 +381,13 @@ monitoring:
     enabled: false
     labels: {}
 
-# Destination of scheduled backups; empty disables them. A directory requires existingClaim, a
-# ReadWriteMany claim that all pods mount at that path.
+# Destination of scheduled backups: empty for the leader's data volume, none, s3://BUCKET/PREFIX, or
+# a directory. That requires existingClaim, a ReadWriteMany claim that all pods mount at that path.
 backup:
   to: ""
   every: 1h
-  keep: 30
+  # Unless this is set, the latest 30 are kept, and one a day for 14 days.
+  # keep: 48
   keepFor: 0s
   existingClaim: ""
 

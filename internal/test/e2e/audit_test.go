@@ -40,7 +40,7 @@ func TestActionsAreAuditedWithoutAQuorum(t *testing.T) {
 	survivor := c.leader()
 	c.kill((survivor+1)%3, (survivor+2)%3)
 
-	c.ecpctl(0, "", "--server", c.urls[survivor], "backup", filepath.Join(t.TempDir(), "last.snapshot"))
+	c.ecpctl(3, "", "--server", c.urls[survivor], "backup", filepath.Join(t.TempDir(), "last.snapshot"), "--timeout", "1s")
 	c.awaitAction(survivor, "getSnapshot")
 	c.ecpctl(0, "", "--server", c.urls[survivor], "cluster", "undrain", c.nodes[survivor].ID)
 	c.awaitAction(survivor, "undrainNode")

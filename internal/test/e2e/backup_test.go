@@ -199,3 +199,19 @@ func archivedApart(ctx context.Context, database, cluster, parent string) error 
 	}
 	return err
 }
+
+// A node without backup settings takes backups, and one before a restore, which undoes that restore.
+func TestDefaultBackupsUndoARestore(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, "")
+	first := filepath.Join(c.options[0].Dir, "data", "scheduled-backups", c.awaitBackupAfter(""))
+	c.ecpctl(0, "", "create", "tenant", "later")
+	var done wire.Restored
+	if err := json.Unmarshal([]byte(c.ecpctl(0, "", "restore", first, "--yes", "-o", "json")), &done); err != nil {
+		t.Fatal(err)
+	}
+	c.ecpctl(1, "", "--tenant", "later", "get", "fleets")
+	before, _, _ := strings.Cut(done.SavedTo, " on node ")
+	c.ecpctl(0, "", "restore", before, "--yes")
+	c.ecpctl(0, "", "--tenant", "later", "get", "fleets")
+}

@@ -195,7 +195,11 @@ func TestLostNodesReturnAfterARecovery(t *testing.T) {
 		join, _ := c.awaitFence(n)
 		moves = append(moves, join)
 	}
-	c.lost[0].must(c.ecpctl(c.lost[0], "backup", filepath.Join(t.TempDir(), "backup")))
+	rescued := filepath.Join(t.TempDir(), "backup")
+	_, unconfirmed := c.ecpctl(c.lost[0], "backup", rescued, "--timeout", "1s")
+	if exit, ok := errors.AsType[*exec.ExitError](unconfirmed); !ok || exit.ExitCode() != 3 || readText(t, rescued) == "" {
+		t.Errorf("the backup of a fenced node: %v", unconfirmed)
+	}
 	if err := c.serves("recovered"); err != nil {
 		t.Error(err)
 	}

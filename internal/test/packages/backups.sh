@@ -10,6 +10,11 @@ has_backup() { [[ -n "$(in_debian ls "$1/")" ]]; }
 cluster_says() { in_debian ecpctl cluster | grep "$1" >/dev/null; }
 
 backups_steps() {
+  step "scheduled backups go to the unit's directory by default"
+  eventually has_backup "$backups"
+  in_debian test ! -e "$data/scheduled-backups" || fail "the data directory has backups"
+  in_debian find "$backups/" -type f -delete
+
   step "scheduled backups to another directory work after following the error's advice"
   local dropins=/etc/systemd/system/envoy-control-plane.service.d
   in_debian mkdir /srv/backups

@@ -301,3 +301,19 @@ func TestRollingUpdate(t *testing.T) {
 		t.Errorf("with a broken node: %d, updated %v\n%s", code, updated, out)
 	}
 }
+
+func TestBackupWithoutAQuorumIsKept(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "node", "", nil)
+	dir := t.TempDir()
+	backup := script{name: "backup.sh", args: []string{"--to", dir, "--keep", "1"}, env: []string{"ECP_SERVER=" + c.Nodes[0].URL()}}
+	backup.must(t)
+	for _, n := range c.Nodes[1:] {
+		n.Kill()
+	}
+	code, out := backup.run(t)
+	sets, err := filepath.Glob(filepath.Join(dir, "ecp-*", "state.snapshot"))
+	if code != 3 || len(sets) != 2 {
+		t.Errorf("exit code %d, sets %q, %v\n%s", code, sets, err, out)
+	}
+}

@@ -26,7 +26,10 @@ func BackupCommand(env *cli.Env) *cobra.Command {
 		Short: "Back up the cluster state to a file",
 		Long: `Download a consistent snapshot of the whole state from any control plane node and verify its
 checksum. The file is only created once the download is complete. Secrets remain encrypted in the
-backup. An existing file is only overwritten with --force.`,
+backup. An existing file is only overwritten with --force.
+
+The backup includes all acknowledged writes. If no quorum confirms that within --timeout, the command
+saves the node's local state and exits with 3; with --strong, it saves nothing.`,
 		Example: `  ecpctl backup monday.snapshot --verify
   ecpctl backup before.snapshot --min-index 4711`,
 		Args:              cobra.ExactArgs(1),
@@ -40,7 +43,13 @@ backup. An existing file is only overwritten with --force.`,
 			return fmt.Errorf("%s already exists; use --force to overwrite it", args[0])
 		}
 		var b *client.Backup
+		var unconfirmed error
 		err := saveFile(args[0], func(f *os.File) (err error) {
+			b, err = confirmedBackup(cmd.Context(), env.ClientOptions(), minIndex, f)
+			if err == nil || env.ClientOptions().Strong || !mayLackQuorum(cmd.Context(), err) {
+				return err
+			}
+			unconfirmed = err
 			b, err = c.Backup(cmd.Context(), minIndex, f)
 			return err
 		})
@@ -50,12 +59,45 @@ backup. An existing file is only overwritten with --force.`,
 		if err != nil {
 			return fmt.Errorf("back up: %w", err)
 		}
-		return env.Show(b, func(t *cli.Table) {
+		b.Stale = unconfirmed != nil
+		err = env.Show(b, func(t *cli.Table) {
 			t.Line("%s: %d bytes, SHA-256 %s", args[0], b.Bytes, cli.Clean(b.SHA256))
 			t.Line("cluster %s, epoch %s, index %d, term %d", cli.Clean(b.Cluster), cli.Clean(b.Epoch), b.Index, b.Term)
 		})
+		if err != nil || unconfirmed == nil {
+			return err
+		}
+		env.Note("warning: %s has a node's local state and may lack acknowledged writes, because no quorum confirmed it: %s",
+			args[0], cli.Clean(unconfirmed.Error()))
+		return &cli.ExitError{Code: cli.ExitUnconfirmed}
 	})
 	return cmd
+}
+
+// confirmedBackup downloads a backup that has all acknowledged writes, and at least minIndex.
+func confirmedBackup(ctx context.Context, o client.Options, minIndex uint64, to *os.File) (*client.Backup, error) {
+	download := func(strong bool) (*client.Backup, error) {
+		o.Strong = strong
+		c, err := client.New(o)
+		if err != nil {
+			return nil, err
+		}
+		defer c.Close()
+		return c.Backup(ctx, minIndex, to)
+	}
+	b, err := download(true)
+	if err == nil && b.Index < minIndex { // a strong read does not wait for an index
+		return download(false)
+	}
+	return b, err
+}
+
+// mayLackQuorum reports whether a local read could succeed where a strong one has failed. That includes
+// connection errors, since the last server that was tried may be one of the lost nodes.
+func mayLackQuorum(ctx context.Context, err error) bool {
+	code := client.CodeOf(err)
+	denied := code == wire.CodeUnauthenticated || code == wire.CodeForbidden
+	return ctx.Err() == nil && !denied
 }
 
 // saveFile calls write with a temporary file, syncs and closes the file, and renames it to path.
@@ -100,6 +142,9 @@ func RestoreCommand(env *cli.Env) *cobra.Command {
 nodes. Proxies stay connected and receive the differences. All changes made since the backup are
 reverted, but remain in the archive's history. To bootstrap a new cluster from a backup, start one
 of its nodes with --restore instead.
+
+Unless backups are turned off, the node first backs up the current state. If that fails, the restore
+continues with a warning.
 
 A deleted tenant comes back with its tokens and role bindings, except those that were revoked,
 replaced or narrowed after the backup. A deleted fleet loses its own, and both lose their
@@ -147,6 +192,9 @@ without a valid signature, because it may have been tampered with, unless you us
 			}
 			for _, lost := range *cmp.Or(done.LostAgents, &[]wire.LostAgents{}) {
 				t.Line("warning: %s", cli.Clean(advice.LostAgents(lost)))
+			}
+			if done.SavedTo != "" {
+				t.Line("saved the previous state to %s", cli.Clean(done.SavedTo))
 			}
 			if o.DryRun {
 				t.Line("it can be restored; nothing was changed")

@@ -77,7 +77,7 @@ func showCluster(ctx context.Context, env *cli.Env, c *client.Client) error {
 		if cl.Backup != nil {
 			t.Line("backups %s", backupLine(*cl.Backup))
 		} else if leader := nodeIn(cl, cl.Leader); leader != nil && leader.SupportedLevel > 0 { // only the leader knows
-			t.Line("backups off: to schedule them, set --backup-to on all nodes")
+			t.Line("backups off: to schedule them, change --backup-to on all nodes")
 		}
 		t.Line("feature level %d", cl.FeatureLevel)
 		if cl.ReadOnly != nil {

@@ -20,13 +20,14 @@ import (
 
 // Exit codes.
 const (
-	ExitDone     = 0
-	ExitFailed   = 1 // refused, or failed
-	ExitUsage    = 2
-	ExitWait     = 3 // --wait ran out, or the rollout has paused
-	ExitProblems = 3 // status has found a problem
-	ExitRejected = 4 // a proxy rejects the configuration, or a new backend stays down
-	ExitDiffers  = 5 // diff --exit-code has found a difference
+	ExitDone        = 0
+	ExitFailed      = 1 // refused, or failed
+	ExitUsage       = 2
+	ExitWait        = 3 // --wait ran out, or the rollout has paused
+	ExitProblems    = 3 // status has found a problem
+	ExitUnconfirmed = 3 // backup has saved a state that no quorum has confirmed
+	ExitRejected    = 4 // a proxy rejects the configuration, or a new backend stays down
+	ExitDiffers     = 5 // diff --exit-code has found a difference
 )
 
 // ExitError is an error with an exit code. If Err is nil, nothing is printed.

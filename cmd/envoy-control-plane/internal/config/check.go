@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/org/envoy-control-plane/archive/rollup"
-	"github.com/org/envoy-control-plane/cluster/backup"
 	"github.com/org/envoy-control-plane/internal/keys/keyring"
 	"github.com/org/envoy-control-plane/internal/outbound"
 )
@@ -27,18 +26,6 @@ func (c *Config) readKeys() []error {
 	defer clear(raw)
 	if c.Keys, err = keyring.Parse(raw); err != nil {
 		return []error{fmt.Errorf("--secrets-key-file %s: %w", c.SecretsKeyFile, err)}
-	}
-	return nil
-}
-
-// readBackups parses --backup-to.
-func (c *Config) readBackups() []error {
-	if c.backupTo == "" {
-		return nil
-	}
-	var err error
-	if c.BackupTarget, err = backup.ParseTarget(c.backupTo); err != nil {
-		return []error{fmt.Errorf("--backup-to: %w", err)}
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -33,7 +32,7 @@ func ClusterConfig(c *Config) cluster.Config {
 		NonVoter: !c.voter, StaleAfter: c.staleAfter, FinalizeAfter: c.finalizeAfter,
 		GossipKeys: c.Identity.GossipKeys, ReplaceAfter: c.replaceAfter, ForgetAfter: c.forgetAfter, LogAhead: logAhead, Build: build.Version(),
 		APIAddress: c.Advertised(c.HTTPPort), XDSAddress: c.Advertised(c.XDSPort),
-		StateBudget: uint64(c.stateBudget) << 20, BackupSettings: c.backupSettings(),
+		StateBudget: uint64(c.stateBudget) << 20, BackupSettings: c.backupSettings(), DefaultBackups: c.DefaultBackups(),
 		// A leader survives a pause of 1.5 s, and the probe replaces a dead one within a second.
 		// Failover covers a hung leader, whose successor takes writes after about three seconds.
 		Timers: cluster.Timers{
@@ -41,12 +40,4 @@ func ClusterConfig(c *Config) cluster.Config {
 			Probe: 250 * time.Millisecond, Failover: 4 * time.Second,
 		},
 	}
-}
-
-// backupSettings describes the scheduled backups, so that the nodes can compare them. It is empty without any.
-func (c *Config) backupSettings() string {
-	if c.BackupTarget == nil {
-		return ""
-	}
-	return fmt.Sprintf("to %s every %s, keeping %d for %s", c.BackupTarget, c.BackupEvery, c.BackupKeep, c.BackupKeepFor)
 }

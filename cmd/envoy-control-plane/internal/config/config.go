@@ -63,11 +63,12 @@ type Config struct {
 	ProxyMetricsInterval  time.Duration
 	ProxyMetricsRetention time.Duration
 
-	backupTo      string
-	BackupTarget  backup.Target // read from backupTo, nil without
-	BackupEvery   time.Duration
-	BackupKeep    int
-	BackupKeepFor time.Duration
+	backupTo       string
+	BackupTarget   backup.Target // read from backupTo, nil for "none"
+	BackupEvery    time.Duration
+	BackupKeep     int
+	BackupKeepFor  time.Duration
+	BackupKeepDays int
 
 	ProxyGrace, ProxyRetention time.Duration
 
@@ -243,9 +244,12 @@ func (c *Config) Register(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&c.proxyMetrics, "proxy-metrics", nil, "names of the proxy metrics to store, comma-separated; * is a wildcard; none: store no metrics (default: load, error, latency and health metrics)")
 	flags.DurationVar(&c.ProxyMetricsInterval, "proxy-metrics-interval", time.Minute, "resolution of stored proxy metrics; must be at least 10s and divide an hour evenly")
 	flags.DurationVar(&c.ProxyMetricsRetention, "proxy-metrics-retention", 14*24*time.Hour, "how long proxy metrics are kept, in whole days; 0: forever")
-	flags.StringVar(&c.backupTo, "backup-to", "", "where the leader stores backups: a directory (under the systemd unit, /var/lib/envoy-control-plane-backups), or s3://BUCKET/PREFIX?endpoint=URL&region=NAME&path-style=true (default: no backups)")
+	flags.StringVar(&c.backupTo, "backup-to", "", "where the leader stores backups: a directory, "+
+		"s3://BUCKET/PREFIX?endpoint=URL&region=NAME&path-style=true, or none "+
+		"(default: scheduled-backups in --data-dir, or the systemd unit's backup directory)")
 	flags.DurationVar(&c.BackupEvery, "backup-every", time.Hour, "interval between backups")
-	flags.IntVar(&c.BackupKeep, "backup-keep", 30, "number of most recent backups to keep; 0: all")
+	flags.IntVar(&c.BackupKeep, "backup-keep", 30, "number of most recent backups to keep; 0: all; "+
+		"unless it is set, one a day is also kept for 14 days")
 	flags.DurationVar(&c.BackupKeepFor, "backup-keep-for", 0, "also keep all backups younger than this duration")
 	flags.DurationVar(&c.ProxyGrace, "proxy-grace", 10*time.Second, "how long a proxy may have no xDS stream before it counts as disconnected")
 	flags.DurationVar(&c.ProxyRetention, "proxy-retention", 7*24*time.Hour, "how long the record of a disconnected proxy is kept; 0: forever")
@@ -349,7 +353,7 @@ func (c *Config) LoadWith(file *File, flags *pflag.FlagSet, getenv func(string) 
 	wrong = append(wrong, c.readPKI()...)
 	wrong = append(wrong, c.Identity.read(c.NodeID, getenv)...)
 	wrong = append(wrong, c.readKeys()...)
-	wrong = append(wrong, c.readBackups()...)
+	wrong = append(wrong, c.readBackups(getenv)...)
 	wrong = append(wrong, c.readVote()...)
 	wrong = append(wrong, c.check()...)
 	return errors.Join(wrong...)

@@ -223,7 +223,7 @@ func TestBackupSettings(t *testing.T) {
 	if err != nil || c.BackupTarget.String() != "s3://backups/prod/" || c.BackupEvery != time.Hour || c.BackupKeep != 30 || c.BackupKeepFor != 24*time.Hour {
 		t.Errorf("%+v, %v", c, err)
 	}
-	if c, err := parse(t, nil, "--insecure"); err != nil || c.BackupTarget != nil {
+	if c, err := parse(t, nil, "--insecure", "--backup-to", "none"); err != nil || c.BackupTarget != nil {
 		t.Errorf("%+v, %v", c, err)
 	}
 	if _, err := parse(t, nil, "--insecure", "--backup-keep", "0", "--backup-keep-for", "1h"); err == nil || !strings.Contains(err.Error(), "--backup-keep-for") {

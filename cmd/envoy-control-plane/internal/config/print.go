@@ -117,6 +117,10 @@ func (c *Config) value(f *pflag.Flag) string {
 		if text := f.Value.String(); text != "" && !strings.HasPrefix(text, "postgres://") && !strings.HasPrefix(text, "postgresql://") {
 			return "set" // host=... password=...
 		}
+	case "backup-to":
+		if c.DefaultBackups() && c.BackupTarget != nil {
+			return c.BackupTarget.String()
+		}
 	case "proxy-metrics":
 		return cmp.Or(strings.Join(c.StoredMetrics(), ","), noMetrics)
 	case "jwks-issuer":

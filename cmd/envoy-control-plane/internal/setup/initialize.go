@@ -190,7 +190,7 @@ func (m *machine) initialize(ctx context.Context, restore string) (*access, erro
 		m.warnOfSavedRegion(c.Region)
 	}
 	if m.restoring && !m.file.existing {
-		m.sayf("Warning: %s had no saved %s, so the node has the default settings, without scheduled backups or Postgres. "+
+		m.sayf("Warning: %s had no saved %s, so the node has the default settings, without remote backups or Postgres. "+
 			"Add your settings to that file, and restart the node before you invite others.", m.dir, configFileName)
 	}
 	if err := m.startAll(ctx, c); err != nil {

@@ -42,8 +42,15 @@ data:
   {{- with .Values.backup }}
     {{- if .to }}
       {{- $_ := set $data "BACKUP_TO" .to }}
+    {{- end }}
+    {{- if or .to (ne .every "1h") }}
       {{- $_ := set $data "BACKUP_EVERY" .every }}
+    {{- end }}
+    {{- /* --reuse-values carries over 30, the default of older charts. */}}
+    {{- if and (hasKey . "keep") (or .to (ne (toString .keep) "30")) }}
       {{- $_ := set $data "BACKUP_KEEP" (toString .keep) }}
+    {{- end }}
+    {{- if or .to (ne .keepFor "0s") }}
       {{- $_ := set $data "BACKUP_KEEP_FOR" .keepFor }}
     {{- end }}
   {{- end }}

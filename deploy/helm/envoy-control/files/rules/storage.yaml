@@ -52,7 +52,7 @@ groups:
           description: Every node holds the entire state, so adding pods does not help.
           runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/PodMemoryUsage.md
       - alert: BackupFailed
-        # Only the leader takes backups. It counts failures and retries.
+        # Only the leader takes scheduled backups. It counts failures and retries.
         expr: sum by (job) (increase(ecp_backup_failures_total[15m])) > 0 and on (job) sum by (job) (increase(ecp_backups_total[15m])) == 0
         for: 15m
         labels: {severity: warning}
