@@ -23,10 +23,11 @@ func (c *Config) readBackups(getenv func(string) string) []error {
 	case "":
 		c.BackupTarget = backup.DefaultTarget(c.DataDir, getenv("STATE_DIRECTORY"))
 	default:
-		var err error
-		if c.BackupTarget, err = backup.ParseTarget(c.backupTo); err != nil {
+		target, err := backup.ParseTarget(c.backupTo)
+		if err != nil {
 			return []error{fmt.Errorf("--backup-to: %w", err)}
 		}
+		c.BackupTarget = target
 	}
 	return nil
 }
