@@ -110,6 +110,8 @@ func (o *objects) bootstrap(proxy, fleet string) ([]byte, error) {
 		StaticResources  any `json:"static_resources"`
 		DNSResolver      any `json:"typed_dns_resolver_config"`
 		LayeredRuntime   any `json:"layered_runtime"`
+		FlushInterval    any `json:"stats_flush_interval"`
+		StatsSinks       any `json:"stats_sinks"`
 	}
 	text := o.data["ConfigMap/"+o.set.Name+"-bootstrap"]["bootstrap.yaml"]
 	if err := yaml.UnmarshalStrict([]byte(text), &all); err != nil {
