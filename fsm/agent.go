@@ -99,7 +99,8 @@ func (t *transition) joinAgent(c *fsmpb.JoinAgent) (*fsmpb.Result, *Error) {
 			"or delete the agent's data directory if this machine is a clone", self.Id, self.Fleet)
 	}
 	id := cmp.Or(c.Id, k.Proxy, c.DefaultId)
-	if err := cmp.Or(CheckAgentID(id), t.checkIDFree(k, id, c.Departed), t.refuseTenant(k.Tenant), t.writable()); err != nil {
+	err = cmp.Or(CheckAgentID(id), t.checkIDFree(k, id, c.Departed), t.refuseTenant(k.Tenant), t.writableForTraffic())
+	if err != nil {
 		return nil, err
 	}
 	if old, ok := t.access.Agent(k.Tenant, id); ok {

@@ -30,7 +30,7 @@ func (s *State) ApplyWith(index uint64, e *fsmpb.Entry, backup func(sha256 []byt
 	for i, c := range e.GetCommands() {
 		results[i] = t.command(c)
 	}
-	t.outbox.trim(t.stamp)
+	t.outbox.trim(t.stamp, t.level)
 	t.trimAnswers()
 	t.trimUnfinished()
 	out := t.State
@@ -356,6 +356,16 @@ func (t *transition) writable() *Error {
 	return Refusal(CodeOutboxFull,
 		"the archive is behind: %d bytes of events wait for it; writes are refused until it has taken some",
 		t.outbox.pending)
+}
+
+// writableForTraffic replaces writable for the writes that keep traffic working: those that follow
+// backends, keys and machines as they change, and those that control or undo an earlier change. Their
+// events use the outbox's reserve.
+func (t *transition) writableForTraffic() *Error {
+	if t.level >= LevelSafeDefaults {
+		return nil
+	}
+	return t.writable()
 }
 
 func (t *transition) initCluster(c *fsmpb.InitCluster) (*fsmpb.Result, *Error) {

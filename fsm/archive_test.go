@@ -163,8 +163,7 @@ func TestFullOutboxBlocksConfigurationOnly(t *testing.T) {
 	}
 	for _, c := range []*fsmpb.Command{
 		putTenant("x"), deleteTenant("acme"), putFleet("default", "b"), deleteFleet("default", "a", true),
-		change("a", resource(fsm.TypeCluster, "c", "2")), rollback("a", 1), putEndpoints("web", "x"),
-		deleteEndpoints("web"), deleteProxy("q"),
+		change("a", resource(fsm.TypeCluster, "c", "2")), deleteProxy("q"),
 	} {
 		m.refused(fsm.CodeOutboxFull, keyed(c, "k", "r"))
 	}

@@ -186,11 +186,16 @@ func (t *transition) putCertificate(c *fsmpb.PutCertificate) (*fsmpb.Result, *Er
 			return nil, err
 		}
 	}
-	if exists && !c.Renew && !restricted && sameBytes(old.Spec, spec) {
+	same := exists && !restricted && sameBytes(old.Spec, spec)
+	if same && !c.Renew {
 		return unchanged(), nil
 	}
-	if err := t.writable(); err != nil {
-		return nil, err
+	noRoom := t.writable()
+	if same {
+		noRoom = t.writableForTraffic()
+	}
+	if noRoom != nil {
+		return nil, noRoom
 	}
 	if len(spec.GetFleets()) == 0 {
 		if err := t.checkSharing(c.Tenant, c.Name); err != nil {

@@ -239,7 +239,7 @@ func TestRenewalsNeedNoRoom(t *testing.T) {
 	m.ok(putSecret("shop", "first"))
 	m.ok(archive(&fsmpb.ArchiveSettings{Enabled: true, MaxOutboxBytes: 1}))
 	for _, c := range []*fsmpb.Command{
-		putSecret("shop", "x"), user, putAccount("default", "t2", "t1"), putIssuer("default", "ca", "x"), putIssuer("default", "new", "x"),
+		putAccount("default", "t2", "t1"), putIssuer("default", "ca", "x"), putIssuer("default", "new", "x"),
 		putCertificate("default", "shop", "ca", "x"), deleteCertificate("default", "shop"), deleteIssuer("default", "spare"),
 	} {
 		m.refused(fsm.CodeOutboxFull, c)
@@ -257,6 +257,11 @@ func TestRenewalsNeedNoRoom(t *testing.T) {
 	m.ok(recordCertificate("default", "shop", index, &fsmpb.CertificateProgress{Detail: long}))
 	m.ok(renewal(long))
 	wantCounted(t, m.state)
+
+	m = founded(t, fsm.LevelSafeDefaults-1)
+	m.fillOutbox()
+	m.refused(fsm.CodeOutboxFull, user)
+	m.ok(renewal("by the leader"))
 
 	m = founded(t, fsm.LevelCertificates-1)
 	m.ok(archive(&fsmpb.ArchiveSettings{Enabled: true, MaxOutboxBytes: 1}))

@@ -66,7 +66,7 @@ func TestDrainWorksWhileTheOutboxIsFull(t *testing.T) {
 	for i := 0; m.state.OutboxBytes() < 4000; i++ {
 		m.ok(putEndpoints("web", strconv.Itoa(i)))
 	}
-	m.refused(fsm.CodeOutboxFull, putEndpoints("web", "x"))
+	m.refused(fsm.CodeOutboxFull, putTenant("acme"))
 	m.ok(drainAgent("a"))
 	m.ok(drainAgent("a", undoDrain))
 }

@@ -25,7 +25,7 @@ func (t *transition) putEndpoints(c *fsmpb.PutEndpoints) (*fsmpb.Result, *Error)
 	if old != nil && bytes.Equal(old.Hash, c.Hash) && all[0].Place == c.Place {
 		return unchanged(), nil
 	}
-	if err := t.writable(); err != nil {
+	if err := t.writableForTraffic(); err != nil {
 		return nil, err
 	}
 	part := &fsmpb.EndpointsPart{Place: c.Place, Hash: c.Hash, Index: t.index, At: t.stamp, By: t.by}
@@ -58,7 +58,7 @@ func (t *transition) deleteEndpoints(c *fsmpb.DeleteEndpoints) (*fsmpb.Result, *
 	if old == nil {
 		return nil, Refusal(CodeHasSource, "service %q gets all its endpoints from the source %q: take it out there", c.Service, FollowedBy(row)[0])
 	}
-	if err := t.writable(); err != nil {
+	if err := t.writableForTraffic(); err != nil {
 		return nil, err
 	}
 	if !hasOthers(all, "") {

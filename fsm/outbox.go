@@ -21,7 +21,10 @@ const (
 	// defaultMaxOutboxBytes is the total size of the events buffered for the archive while Postgres
 	// is down. When the buffer is full, a configuration write gets outbox_full. With
 	// --archive-overflow=gap, the oldest events are dropped instead.
-	defaultMaxOutboxBytes  = 256 << 20
+	defaultMaxOutboxBytes = 256 << 20
+	// outboxReserveBytes is the extra room in a full buffer for writes that keep traffic working.
+	// Beyond it, the oldest events are dropped.
+	outboxReserveBytes     = 64 << 20
 	maxCollapsedPerArchive = 1000
 )
 
@@ -30,6 +33,9 @@ const (
 // they never stop a change of configuration. When their half is full, the state only notes which proxies have
 // changed, and each gets one event with its status when there is room again. When the whole is full, changes of
 // configuration are refused or, with the overflow GAP, the oldest events are dropped.
+//
+// Writes that keep traffic working are never refused, so even BLOCK drops the oldest events once a
+// reserve is used up. The retained events stay contiguous, and the archive records the gap.
 type outbox struct {
 	settings *fsmpb.ArchiveSettings
 	// seq is the last number given; archived the last one acknowledged.
@@ -283,11 +289,11 @@ func (o *outbox) removePending(k kept) {
 }
 
 // trim drops the events that are no longer needed at a log time.
-func (o *outbox) trim(now int64) {
+func (o *outbox) trim(now int64, level uint32) {
 	o.storeAdded()
 	events, left := beginTxn(o.events), o.events.Len()
 	for _, k := range allRows(o.events) {
-		if !o.droppable(k.Event, left, now) {
+		if !o.droppable(k.Event, left, now, level) {
 			break
 		}
 		if o.settings.Enabled && k.Seq > o.archived {
@@ -300,12 +306,23 @@ func (o *outbox) trim(now int64) {
 	o.events = events.Commit()
 }
 
+// overflows reports whether unarchived events must be dropped.
+func (o *outbox) overflows(level uint32) bool {
+	if o.pending <= o.settings.MaxOutboxBytes {
+		return false
+	}
+	if o.settings.Overflow == fsmpb.ArchiveSettings_GAP {
+		return true
+	}
+	return level >= LevelSafeDefaults && o.pending-o.settings.MaxOutboxBytes > outboxReserveBytes
+}
+
 // droppable reports whether the oldest of count events can be dropped.
-func (o *outbox) droppable(ev *fsmpb.Event, count int, now int64) bool {
+func (o *outbox) droppable(ev *fsmpb.Event, count int, now int64, level uint32) bool {
 	if !o.settings.Enabled {
 		return count > maxRecentEvents || o.bytes > maxRecentBytes
 	}
-	over := o.settings.Overflow == fsmpb.ArchiveSettings_GAP && o.pending > o.settings.MaxOutboxBytes
+	over := o.overflows(level)
 	if ev.Seq > o.archived {
 		return over
 	}

@@ -35,7 +35,7 @@ func (t *transition) putSecret(c *fsmpb.PutSecret) (*fsmpb.Result, *Error) {
 	if err := t.requireVersion("secret", c.Name, c.ExpectVersion, old.GetVersion()); err != nil {
 		return nil, err
 	}
-	if err := t.writable(); err != nil && !t.renews() {
+	if err := t.writableForTraffic(); err != nil && !t.renews() {
 		return nil, err
 	}
 	if exists && old.GetInfo().GetFor() == "" && c.Info.GetFor() != "" { // proxies would lose it

@@ -199,7 +199,7 @@ func (t *transition) releaseSource(c *fsmpb.ReleaseSource) (*fsmpb.Result, *Erro
 	if err != nil {
 		return nil, err
 	}
-	if err := t.writable(); err != nil {
+	if err := t.writableForTraffic(); err != nil {
 		return nil, err
 	}
 	row := copyOfSource(old)

@@ -15,7 +15,11 @@ func (t *transition) startUpgrade(c *fsmpb.StartUpgrade) (*fsmpb.Result, *Error)
 		return nil, err
 	}
 	old, _ := t.Upgrade(c.Tenant, c.Fleet)
-	if err := cmp.Or(checkUpgradeStart(c, old), t.writable()); err != nil {
+	noRoom := t.writable()
+	if c.Revert {
+		noRoom = t.writableForTraffic()
+	}
+	if err := cmp.Or(checkUpgradeStart(c, old), noRoom); err != nil {
 		return nil, err
 	}
 	agents := t.agentsOf(c.Tenant, c.Fleet)
