@@ -53,7 +53,8 @@
 //
 // While Postgres is down, events accumulate in the outbox and writes continue. When the outbox is
 // full, the cluster either rejects configuration changes or drops the oldest events, depending on
-// --archive-overflow. A database error never loses an event, because the writer retries. An event
+// --archive-overflow. Writes that keep traffic working always pass, so a long outage can leave a gap
+// with either setting. A database error never loses an event, because the writer retries. An event
 // is quarantined only if Postgres rejects its content, so that it does not block the events after
 // it (quarantine.go).
 //

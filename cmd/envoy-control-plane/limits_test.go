@@ -61,7 +61,7 @@ var limitSections = []struct {
 	{"Retention", []string{
 		"fsm.defaultRevisionHistory", "fsm.maxRollouts", "fsm.maxUnstableRollouts", "fsm.maxSpan",
 		"fsm.pastContents", "fsm.pastHours", "--proxy-retention",
-		"fsm.maxRecentEvents", "--archive-replay-window", "fsm.defaultMaxOutboxBytes",
+		"fsm.maxRecentEvents", "--archive-replay-window", "fsm.defaultMaxOutboxBytes", "fsm.outboxReserveBytes",
 		"archive.maxWaitingAuditEntries",
 	}},
 	{"Rollouts", []string{

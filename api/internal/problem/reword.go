@@ -130,7 +130,7 @@ var rewordings = []rewording{
 	{
 		fsm.CodeOutboxFull,
 		"the archive is behind: %d bytes of events wait for it; writes are refused until it has taken some",
-		"the archive outbox is full: %s bytes of events are waiting to be archived; writes are rejected until there is room",
+		"the archive outbox is full: %s bytes of events are waiting to be archived; configuration changes are rejected until there is room",
 	},
 	{
 		fsm.CodeQuotaExceeded,

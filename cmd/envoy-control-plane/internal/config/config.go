@@ -236,7 +236,7 @@ func (c *Config) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&c.DatabaseReadURL, "database-read-url", "", "Postgres URL for history and report queries, "+
 		"such as a read replica (default: --database-url)")
 	flags.StringVar(&c.ArchiveOverflow, "archive-overflow", "block", "what to do when too many events are "+
-		"waiting to be archived: block (reject changes) or gap (leave the oldest events out of the archive)")
+		"waiting to be archived: block (reject configuration changes) or gap (leave the oldest events out of the archive)")
 	flags.DurationVar(&c.ArchiveReplayWindow, "archive-replay-window", 15*time.Minute, "how long archived events stay in "+
 		"memory, so that they can be replayed if the database loses them")
 	flags.DurationVar(&c.ArchiveRetention, "archive-retention", 0, "how long the archive keeps events, counted "+

@@ -23,7 +23,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The archive outbox of {{ $labels.job }} is using {{ $value | humanize1024 }}B of 256 MiB"
-          description: When the outbox is full, configuration changes are rejected (--archive-overflow=block) or events are dropped (--archive-overflow=gap).
+          description: When the outbox is full, configuration changes are rejected (--archive-overflow=block), and the oldest events may be dropped.
           runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/OutboxNearBound.md
       - alert: ArchiveGap
         expr: sum by (job) (increase(ecp_archive_gap_events_total[1h])) > 0
