@@ -3,7 +3,7 @@
 # not become healthy again.
 #
 #   rolling-update.sh --update 'COMMAND {}' [--version V] [--backup DIR]
-#   rolling-update.sh --kubernetes --image IMAGE [--backup DIR]
+#   rolling-update.sh --kubernetes --image IMAGE [--chart CHART] [--backup DIR]
 #
 #   --update CMD    command that upgrades and restarts one node; {} is replaced by its ID:
 #                   'ssh {} sudo /usr/local/sbin/update-envoy-control-plane v2.0.0'
@@ -11,6 +11,7 @@
 #   --kubernetes    wait until every pod is available, then let Kubernetes replace the
 #                   pods; roll back to the previous image if the rollout stalls
 #   --image IMAGE   image with a tag or digest, never latest
+#   --chart CHART   required for a Helm release: the chart for "helm upgrade --reuse-values"
 #   --namespace NS, --statefulset NAME, --container NAME
 #                   defaults: envoy-control, envoy-control, api
 #   --backup DIR    take a backup in DIR first (backup.sh)
@@ -24,7 +25,7 @@ set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=common.sh
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
-update='' version='' kubernetes=false image='' backup='' timeout=300
+update='' version='' kubernetes=false image='' chart='' backup='' timeout=300
 namespace=envoy-control statefulset=envoy-control container=api
 while [ $# -gt 0 ]; do
   case $1 in
@@ -32,6 +33,7 @@ while [ $# -gt 0 ]; do
   --version) valued "$@" && version=$2 && shift 2 ;;
   --kubernetes) kubernetes=true && shift ;;
   --image) valued "$@" && image=$2 && shift 2 ;;
+  --chart) valued "$@" && chart=$2 && shift 2 ;;
   --namespace) valued "$@" && namespace=$2 && shift 2 ;;
   --statefulset) valued "$@" && statefulset=$2 && shift 2 ;;
   --container) valued "$@" && container=$2 && shift 2 ;;
@@ -45,9 +47,11 @@ done
 [[ $timeout =~ ^[0-9]+$ ]] || misuse "--timeout must be a whole number of seconds"
 if $kubernetes; then
   [ -z "$update" ] || misuse "--update and --kubernetes cannot be combined"
-  [[ $image == *[:@]?* && $image != *:latest ]] || misuse "--image requires a digest or a tag other than latest"
+  [[ ${image##*/} == *[:@]?* && $image != *:latest ]] || misuse "--image requires a digest or a tag other than latest"
   need kubectl
+  [ -z "$chart" ] || need helm jq
 else
+  [ -z "$chart" ] || misuse "--chart requires --kubernetes"
   [[ $update == *'{}'* ]] || misuse "--update requires a command that contains {}"
   need ecpctl jq
 fi
@@ -62,11 +66,56 @@ get() { kubectl --namespace "$namespace" get "$target" -o "jsonpath={$1}"; }
 available() { [ "$(get .status.availableReplicas)" = "$(get .spec.replicas)" ]; }
 replaced() { run kubectl --namespace "$namespace" rollout status "$target" --timeout="$((timeout * replicas))s"; }
 
+current_image() { get ".spec.template.spec.containers[?(@.name==\"$container\")].image"; }
+
+# deployed_revision prints the revision of the release to roll back to. It must have the running
+# image, or the rollback would be a downgrade.
+deployed_revision() {
+  local revision manifest
+  revision=$(helm --namespace "$namespace" history "$release" -o json |
+    field 'map(select(.status == "deployed")) | last | .revision') || die "the Helm release $release has no deployed revision"
+  manifest=$(helm --namespace "$namespace" get manifest "$release" --revision "$revision") || exit
+  [[ $manifest == *"image: $before"$'\n'* ]] ||
+    die "$target uses $before, but its Helm release has another image; run helm upgrade once with the new image (with Helm 4, add --force-conflicts)"
+  echo "$revision"
+}
+
+# Only Helm may change the image of a release. After "kubectl set image", the next upgrade would fail
+# with a conflict, or restore the old image.
+set_image() {
+  if [ -z "$release" ]; then
+    run kubectl --namespace "$namespace" set image "$target" "$container=$image"
+    return
+  fi
+  local values="image.repository=${image%:*},image.tag=${image##*:},image.digest="
+  if [[ $image == *@* ]]; then
+    values="image.repository=${image%@*},image.tag=,image.digest=${image#*@}"
+  fi
+  run helm --namespace "$namespace" upgrade "$release" "$chart" --reuse-values --set-string "$values" --timeout "${timeout}s"
+}
+
+roll_back() {
+  if [ -n "$release" ]; then
+    # This restores the previous chart too, which the previous image may need.
+    run helm --namespace "$namespace" rollback "$release" "$revision" --timeout "${timeout}s"
+  else
+    # Not "kubectl rollout undo", which could restore older settings too.
+    run kubectl --namespace "$namespace" set image "$target" "$container=$before"
+  fi
+}
+
 by_kubernetes() {
-  local before replicas
+  local before replicas release revision
   replicas=$(get .spec.replicas)
-  before=$(get ".spec.template.spec.containers[?(@.name==\"$container\")].image")
+  before=$(current_image)
   [ -n "$before" ] || die "$target has no container $container"
+  release=$(get '.metadata.annotations.meta\.helm\.sh/release-name')
+  if [ -n "$release" ]; then
+    [ -n "$chart" ] || misuse "$target belongs to the Helm release $release; pass its chart with --chart"
+    revision=$(deployed_revision)
+  elif [ -n "$chart" ]; then
+    misuse "$target belongs to no Helm release; omit --chart"
+  fi
   if [ "$before" = "$image" ]; then
     say "$target already uses $image"
     replaced
@@ -75,14 +124,15 @@ by_kubernetes() {
   # Before version 1.37, Kubernetes replaces the highest pod even if a lower one is
   # down. Two of three voters would then be missing.
   within "$timeout" "not all pods of $target are available; fix that first" available
-  run kubectl --namespace "$namespace" set image "$target" "$container=$image"
-  if ! replaced; then
-    say "the rollout stalled; rolling back to $before"
-    # Not "kubectl rollout undo", which could restore older settings too.
-    run kubectl --namespace "$namespace" set image "$target" "$container=$before"
-    replaced
-    return 1
+  if set_image; then
+    if replaced; then return; fi
+  elif [ "$(current_image)" = "$before" ]; then
+    die "the upgrade failed; $target still uses $before"
   fi
+  say "the rollout stalled; rolling back to $before"
+  roll_back
+  replaced
+  return 1
 }
 
 if $kubernetes; then

@@ -9,6 +9,7 @@ GORELEASER_VERSION       := v2.17.0
 GOTESTSUM_VERSION        := v1.13.0
 GOVULNCHECK_VERSION      := v1.9.0
 HELM_VERSION             := v3.19.0
+HELM4_VERSION            := v4.2.0
 KEYCLOAK_VERSION         := 26.4.0
 KEYCLOAK_SHA256          := 9fe5f9213ecf83f24b53b27409f3e0f20e10edce36aaa0828778a57c80f07a87
 KUBECTL_VALIDATE_VERSION := v0.0.4
@@ -37,6 +38,8 @@ GRPCIO           := $(TOOLS)/grpcio/$(call checksum,internal/test/e2e/grpcio-req
 HADOLINT         := $(TOOLS)/hadolint/$(call checksum,internal/test/image/hadolint-requirements.txt)/bin/hadolint
 HELM_CONDA       := $(TOOLS)/helm/$(call checksum,internal/tools/helm.txt)/bin/helm
 HELM_SOURCE      := $(TOOLS)/helm/$(HELM_VERSION)/helm
+HELM4_CONDA      := $(TOOLS)/helm/$(call checksum,internal/tools/helm4.txt)/bin/helm
+HELM4_SOURCE     := $(TOOLS)/helm/$(HELM4_VERSION)/helm
 KEYCLOAK         := $(TOOLS)/keycloak/$(KEYCLOAK_VERSION)
 KUBE_ROUTER      := $(TOOLS)/kube-router/$(KUBE_ROUTER_VERSION)/kube-router
 KUBE_SCORE       := $(TOOLS)/kube-score/$(KUBE_SCORE_VERSION)/kube-score
@@ -63,9 +66,10 @@ ZIG              := $(TOOLS)/zig/$(call checksum,internal/tools/compiler-require
 VERSITYGW        := $(TOOLS)/versitygw/$(VERSITYGW_VERSION)/versitygw
 
 # Helm takes minutes to compile, so it comes from conda-forge if micromamba is installed and the pinned
-# package fits the machine. Keep HELM_VERSION at the version in helm.txt.
+# package fits the machine. Keep HELM_VERSION at the version in helm.txt, and HELM4_VERSION at that in helm4.txt.
 MICROMAMBA := $(shell [ "$$(uname -sm)" = 'Linux x86_64' ] && command -v micromamba)
 HELM       := $(if $(MICROMAMBA),$(HELM_CONDA),$(HELM_SOURCE))
+HELM4      := $(if $(MICROMAMBA),$(HELM4_CONDA),$(HELM4_SOURCE))
 
 # The npm dependencies of the console. If Node.js is not installed, it comes from PyPI.
 CONSOLE_LIBRARIES := api/console/node_modules/.package-lock.json
@@ -152,6 +156,10 @@ grpcio: $(GRPCIO)/grpc ## Install gRPC for Python and print its path
 helm: $(HELM) ## Install Helm and print its path
 	@echo $(HELM)
 
+.PHONY: helm4
+helm4: $(HELM4) ## Install Helm 4, which uses server-side apply, and print its path
+	@echo $(HELM4)
+
 .PHONY: kubernetes
 kubernetes: $(SERVERS)/consul $(DEFINITIONS) ## Install the Kubernetes binaries and CRDs for tests and print their paths
 	@echo $(SERVERS)
@@ -181,7 +189,7 @@ test-tools: downloads compiled-tools releases
 # .ci/run installs these groups while tests run. Two makes must never install the same tool at once, so
 # a tool that make test or make generate needs belongs in downloads, which finishes before they start.
 downloads: envoys $(BUF) $(ESBUILD) $(HADOLINT) $(COMPILER) $(CONSOLE_LIBRARIES) $(OIDC_PROVIDER)/node_modules/.package-lock.json \
-  $(SERVERS)/consul $(OAUTH2_PROXY) $(HELM) $(filter-out $(OAPI_CODEGEN),$(GENERATORS)) $(GRPCIO)/grpc \
+  $(SERVERS)/consul $(OAUTH2_PROXY) $(HELM) $(HELM4) $(filter-out $(OAPI_CODEGEN),$(GENERATORS)) $(GRPCIO)/grpc \
   $(DEFINITIONS) $(POLICY_CRDS) $(NEXT_CRDS) $(GOTESTSUM)
 
 compiled-tools: $(VERSITYGW) $(PEBBLE)/pebble $(STEP_CA) $(OAPI_CODEGEN)
@@ -228,6 +236,12 @@ $(HELM_CONDA): | internal/tools/helm.txt
 
 $(HELM_SOURCE):
 	$(GO_INSTALL) helm.sh/helm/v3/cmd/helm@$(HELM_VERSION)
+
+$(HELM4_CONDA): | internal/tools/helm4.txt
+	@micromamba create --quiet --yes --prefix $(dir $(@D)) --file $| >&2
+
+$(HELM4_SOURCE):
+	$(GO_INSTALL) helm.sh/helm/v4/cmd/helm@$(HELM4_VERSION)
 
 # Only for the isolated test node: this version has known vulnerabilities.
 $(KUBE_ROUTER):

@@ -69,6 +69,8 @@ func TestScriptsHaveManners(t *testing.T) {
 		{name: "restore.sh", args: []string{"set", "--archive", "--yes"}},
 		{name: "rolling-update.sh", args: []string{"--update", "no node"}},
 		{name: "rolling-update.sh", args: []string{"--kubernetes", "--image", "x:latest"}},
+		{name: "rolling-update.sh", args: []string{"--kubernetes", "--image", "registry:5000/x"}},
+		{name: "rolling-update.sh", args: []string{"--update", "true {}", "--chart", "x"}},
 		{name: "blue-green-deploy.sh", args: []string{"deploy", "--blue", "http://127.0.0.1:1"}},
 	} {
 		if code, out := misuse.run(t); code != 2 {
