@@ -133,10 +133,9 @@ services:
   postgres-primary:
     <<: *restart
     image: postgres:17-alpine
-    # A new volume at a path that the image does not declare is owned by root.
-    entrypoint: [sh, -c, 'chown postgres:postgres /var/lib/postgresql/wal-archive && exec docker-entrypoint.sh "$$@"', --]
+    # Nothing here would prune a WAL archive, so it would fill the disk that the nodes use too.
     command:
-      [postgres, -c, config_file=/etc/postgresql/postgresql-4gb.conf,
+      [postgres, -c, config_file=/etc/postgresql/postgresql-4gb.conf, -c, archive_mode=off,
        -c, ssl=on, -c, ssl_cert_file=/run/certificates/postgres.crt, -c, ssl_key_file=/run/certificates/postgres.key]
     environment:
       POSTGRES_DB: envoy_control
@@ -145,7 +144,6 @@ services:
       REPLICATION_PASSWORD: ${REPLICATION_PASSWORD:?}
     volumes:
       - postgres_primary_data:/var/lib/postgresql/data
-      - postgres_wal_archive:/var/lib/postgresql/wal-archive
       - ../postgres:/etc/postgresql:ro
       - ../postgres/make-primary.sh:/docker-entrypoint-initdb.d/make-primary.sh:ro
       - ${SECRETS_DIR:?}/certificates:/run/certificates:ro
@@ -173,7 +171,7 @@ services:
       [env, PGSSLMODE=verify-full, PGSSLROOTCERT=/run/certificates/postgres.crt,
        /etc/postgresql/make-replica.sh, /var/lib/postgresql/data, postgres-primary, "5432", replica_1, --]
     command:
-      [postgres, -D, /var/lib/postgresql/data, -c, config_file=/etc/postgresql/postgresql-4gb.conf,
+      [postgres, -D, /var/lib/postgresql/data, -c, config_file=/etc/postgresql/postgresql-4gb.conf, -c, archive_mode=off,
        -c, ssl=on, -c, ssl_cert_file=/run/certificates/postgres.crt, -c, ssl_key_file=/run/certificates/postgres.key]
     environment:
       POSTGRES_USER: ${DB_USER:-ecp}
@@ -286,7 +284,6 @@ volumes:
   api_3_data:
   postgres_primary_data:
   postgres_replica_data:
-  postgres_wal_archive:
   prometheus_data:
   alertmanager_data:
   grafana_data:

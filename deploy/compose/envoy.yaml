@@ -3,6 +3,7 @@
 node:
   id: edge-1
   cluster: edge
+  metadata: {live_metrics_only: true}
 admin:
   address:
     socket_address: {address: 127.0.0.1, port_value: 9901}
@@ -25,6 +26,16 @@ dynamic_resources:
     ads: {}
     resource_api_version: V3
     initial_fetch_timeout: 0s
+# Without metrics, a change that breaks a site is not rolled back.
+stats_flush_interval: 10s
+stats_sinks:
+  - name: envoy.stat_sinks.metrics_service
+    typed_config:
+      "@type": type.googleapis.com/envoy.config.metrics.v3.MetricsServiceConfig
+      transport_api_version: V3
+      emit_tags_as_labels: true
+      histogram_emit_mode: HISTOGRAM
+      grpc_service: {envoy_grpc: {cluster_name: envoy_control_plane}}
 # AES-GCM instead of AES-CBC for the cookies of OIDC policies (CVE-2026-47775).
 layered_runtime:
   layers:

@@ -4,8 +4,8 @@
 #   make-secrets.sh DIRECTORY
 #
 # Requires openssl and envoy-control-plane on the PATH. Run it as root, because the files must belong to
-# the containers' users. Rerun it monthly: it keeps the secrets and CAs, and issues new node certificates,
-# which are valid for 90 days. The nodes load them without a restart.
+# the containers' users. A rerun keeps the secrets and CAs, and issues new node certificates, which the
+# nodes load without a restart. The CAs and certificates are valid for ten years.
 set -euo pipefail
 
 if [[ $# != 1 || "$1" == -* ]]; then
@@ -27,8 +27,10 @@ chown 65532 jwt-secret secrets-key gossip-key
 envoy-control-plane ca init --dir authorities
 install -d -m 755 certificates
 install -m 644 authorities/*.crt certificates
+# Nothing renews these certificates, so they last as long as their CA. If a node's key leaks, replace
+# the CA, along with the secrets above, which the same container can read.
 for node in api-1 api-2 api-3; do
-  envoy-control-plane ca issue --dir authorities --node "$node" --out "certificates/$node"
+  envoy-control-plane ca issue --dir authorities --node "$node" --valid-for 87600h --out "certificates/$node"
   chown 65532 "certificates/$node.key"
 done
 

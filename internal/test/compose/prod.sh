@@ -19,12 +19,13 @@ prod() {
   eventually served
   [[ "$(curl --silent --output /dev/null --write-out '%{http_code} %{redirect_url}' "http://127.0.0.1/ready")" == "301 https://127.0.0.1/ready" ]] || fail "port 80 does not lead to TLS"
   through_nginx
-  step "Postgres: the archive is written, the replica streams, WAL is kept"
+  step "Postgres: the archive is written, the replica streams, no WAL accumulates"
   eventually archived_prod
   eventually streams
   eventually copied
-  sql primary "SELECT pg_switch_wal()" >/dev/null
-  eventually kept
+  for i in primary replica; do
+    [[ "$(sql "$i" "SHOW archive_mode")" == off ]] || fail "the $i archives its WAL"
+  done
   step "Prometheus: all nodes are scraped, the rules are loaded"
   eventually scraped
   prometheus rules | jq -e '[.data.groups[].rules[]] | length > 0 and all(.health != "err")' >/dev/null || fail "no rules, or bad ones"
@@ -45,6 +46,7 @@ settings() {
   for program in envoy-control-plane ecpctl; do podman cp "$made:/$program" "$work/"; done
   podman rm "$made" >/dev/null
   PATH="$work:$PATH" "$root/deploy/compose/make-secrets.sh" "$secrets" 2>/dev/null
+  openssl x509 -in "$secrets/certificates/api-1.crt" -noout -checkend $((9 * 365 * 86400)) >/dev/null || fail "a node's certificate needs a renewal"
   mkdir "$secrets/tls"
   openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj "/CN=$name" -addext "subjectAltName=DNS:$name" \
     -keyout "$secrets/tls/tls.key" -out "$secrets/tls/tls.crt" 2>/dev/null
@@ -81,7 +83,6 @@ sql() {
 archived_prod() { ctl archive status | grep -E '^archive [a-z]+, ([0-9]+) of \1 events'; }
 streams() { [[ "$(sql primary "SELECT state FROM pg_stat_replication")" == streaming && "$(sql replica "SELECT pg_is_in_recovery()")" == t ]]; }
 copied() { [[ "$(sql replica "SELECT count(*) FROM fleet_events")" =~ ^[1-9] ]]; }
-kept() { [[ "$(in_container postgres-primary find /var/lib/postgresql/wal-archive -type f -name '0*' | wc -l)" -gt 0 ]]; }
 
 prometheus() { curl --silent --fail "http://127.0.0.1:9090/api/v1/$1"; }
 

@@ -128,6 +128,16 @@ func TestProdNodesFitTheBinary(t *testing.T) {
 	}
 }
 
+// TestProdArchivesNoWAL: nothing would prune the archive. The replica counts too, since it may be promoted.
+func TestProdArchivesNoWAL(t *testing.T) {
+	p, _ := readProd(t)
+	for _, name := range []string{"postgres-primary", "postgres-replica"} {
+		if command := p.Services[name].Command; !slices.Contains(command, "archive_mode=off") {
+			t.Errorf("%s archives its WAL: %v", name, command)
+		}
+	}
+}
+
 // TestProdRefersToWhatIsThere: every service, volume, network, secret and file
 // that is referenced exists.
 func TestProdRefersToWhatIsThere(t *testing.T) {
