@@ -20,6 +20,3 @@ gatewayController:
           # Preserves client addresses. With Cluster, clients appear as Kubernetes nodes, so an allow
           # list of private addresses admits everyone. ClusterIP Services omit the field.
           externalTrafficPolicy: Local
-    shutdown:
-      # Time for the load balancer's health checks to notice that a node has lost its last proxy.
-      minDrainDuration: 30s

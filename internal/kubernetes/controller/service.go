@@ -51,7 +51,7 @@ func (l *leader) syncService(
 	// The garbage collector deletes or orphans the Service of a terminating Gateway, which must not be undone.
 	if o.DeletionTimestamp == nil && wanted != nil && !isApplied(wanted, existing) {
 		request := l.kube.core.Patch(types.ApplyPatchType).Namespace(o.Namespace).Resource("services").Name(name).
-			Param("fieldManager", component).Param("force", "true").Body(encode(wanted))
+			Param("fieldManager", component).Param("force", "true").Body(encode(withClientAddresses(wanted, existing)))
 		var applied *corev1.Service
 		if applied, err = send[corev1.Service](ctx, request); err == nil {
 			existing = applied
@@ -76,6 +76,21 @@ func (l *leader) syncService(
 		return nil, notAssigned("Service %s has no address yet; one of type LoadBalancer needs a load balancer controller", name), err
 	}
 	return addresses, nil, err
+}
+
+// withClientAddresses returns wanted with externalTrafficPolicy Local, unless a policy has been chosen.
+// With Cluster, clients appear as Kubernetes nodes, so an allow list of private addresses admits
+// everyone. An existing Service, which may be nil, keeps its policy, since its load balancer may rely
+// on it. Every write must repeat Local, or the API server would reset the field.
+func withClientAddresses(wanted, existing *corev1.Service) *corev1.Service {
+	isConfigured := wanted.Spec.ExternalTrafficPolicy != ""
+	keepsCluster := existing != nil && existing.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyCluster
+	if isConfigured || keepsCluster || wanted.Spec.Type == corev1.ServiceTypeClusterIP {
+		return wanted
+	}
+	local := wanted.DeepCopy()
+	local.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
+	return local
 }
 
 // serviceOf returns the Service with the name that a Gateway's has, or nil.

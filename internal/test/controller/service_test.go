@@ -47,6 +47,28 @@ func TestServiceOfGateway(t *testing.T) {
 	s.await("the Services", "2", func() string { return fmt.Sprint(len(get[corev1.ServiceList](s, "Service/").Items)) }) // the backends
 }
 
+// A new Service preserves the clients' addresses, and later writes keep whichever policy it has.
+func TestServiceKeepsItsTrafficPolicy(t *testing.T) {
+	t.Parallel()
+	s := newScenario(t, sharedNodes)
+	s.start("--service-type", "LoadBalancer")
+	s.wantCondition("Gateway/edge", "Programmed=False AddressNotAssigned", "no address yet")
+	wantAfterWrite := func(label, policy string) {
+		t.Helper()
+		s.patch("Gateway/edge", "", "spec: {infrastructure: {labels: {write: "+label+"}}}")
+		s.await("the label and the policy", label+" "+policy, func() string {
+			service := get[corev1.Service](s, "Service/edge-envoy")
+			return service.Labels["write"] + " " + string(service.Spec.ExternalTrafficPolicy)
+		})
+	}
+	wantAfterWrite("first", "Local")
+	s.patch("Service/edge-envoy", "", "spec: {externalTrafficPolicy: Cluster}")
+	// The status shows that the controller has seen the Service's new policy.
+	s.patch("Service/edge-envoy", "/status", "status: {loadBalancer: {ingress: [{ip: 192.0.2.7}]}}")
+	s.await("the addresses", "192.0.2.7", s.addresses)
+	wantAfterWrite("second", "Cluster")
+}
+
 func TestUnsupportedGateways(t *testing.T) {
 	t.Parallel()
 	s := newScenario(t, sharedNodes)

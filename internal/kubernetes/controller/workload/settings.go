@@ -33,8 +33,9 @@ func (in Input) settings() envoyproxy.Spec {
 	labels, annotations := in.infrastructure()
 	s := envoyproxy.Merge(
 		envoyproxy.Spec{
-			LogLevel:         "warn", // as in the CRD, or referring to any EnvoyProxy would restart the pods
-			MinDrainDuration: new(10 * time.Second),
+			LogLevel: "warn", // as in the CRD, or referring to any EnvoyProxy would restart the pods
+			// Time for a load balancer's health checks to notice that a node has lost its last proxy.
+			MinDrainDuration: new(30 * time.Second),
 			Deployment: envoyproxy.Deployment{
 				ImageRepository: envoyRepository, Resources: defaultResources(in.Spec.Deployment.Resources),
 				PodAnnotations: map[string]string{

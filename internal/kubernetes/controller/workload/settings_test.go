@@ -36,7 +36,7 @@ func TestSettings(t *testing.T) {
 	for spec, wanted := range map[string][]string{
 		"{concurrency: 7, logging: {level: {default: debug}}}": {`"--concurrency","7","--log-level","debug"`},
 
-		"shutdown: {minDrainDuration: 30s}":                      {`sleep 30\n`, `GracePeriodSeconds":140`},
+		"shutdown: {minDrainDuration: 20s}":                      {`sleep 20\n`, `GracePeriodSeconds":130`},
 		"shutdown: {minDrainDuration: 1500ms, drainTimeout: 1m}": {`sleep 2\n`, `GracePeriodSeconds":60`},
 		"shutdown: {minDrainDuration: 30s, drainTimeout: 5s}":    {`sleep 30\n`, `GracePeriodSeconds":30`},
 		"shutdown: {minDrainDuration: 0s, drainTimeout: 0s}":     {`sleep 0\n`, `GracePeriodSeconds":1,`},

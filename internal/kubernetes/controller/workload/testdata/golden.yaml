@@ -450,7 +450,7 @@ spec:
               - |
                 admin() { { printf '%s HTTP/1.1\r\nHost: admin\r\nConnection: close\r\n\r\n' "$1" >&3; cat <&3; } 3<>/dev/tcp/127.0.0.1/9901; }
                 admin 'POST /healthcheck/fail'
-                sleep 10
+                sleep 30
                 while admin 'GET /stats?filter=downstream_cx_active' | grep -v '^listener\.admin\.' | grep -q '^listener\..*: [1-9]'; do sleep 1; done
         livenessProbe:
           failureThreshold: 6
@@ -506,7 +506,7 @@ spec:
         - name: net.ipv4.ip_unprivileged_port_start
           value: "0"
       serviceAccountName: public-ecp
-      terminationGracePeriodSeconds: 120
+      terminationGracePeriodSeconds: 140
       topologySpreadConstraints:
       - labelSelector:
           matchLabels:
