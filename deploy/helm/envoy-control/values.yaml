@@ -275,8 +275,8 @@ gatewayController:
   # Tenant that holds the Gateways' fleets, endpoints and secrets. Use it for nothing else.
   tenant: kubernetes
   # Secret with a token (key "token") that has the operator role in the tenant, which must then
-  # exist. If empty, each pod creates the tenant when it starts, and signs a token with JWT_SECRET.
-  # That token lasts one year, so the pods must be replaced at least that often.
+  # exist. If empty, each pod creates the tenant when it starts, and signs and renews a token with
+  # JWT_SECRET.
   tokenSecret: ""
   # Name of the GatewayClass to create; empty creates none.
   gatewayClass: ecp

@@ -64,7 +64,7 @@ func TestChartControllerDefaults(t *testing.T) {
 // if the user supplies a token or the nodes need none.
 func TestChartControllerCredentials(t *testing.T) {
 	for set, want := range map[string][]string{
-		withController:                         {"admin-token", "token"},
+		withController:                         {"admin-token", "token", "renew-token"},
 		"gatewayController.tokenSecret=my-own": nil,
 		"config.INSECURE=true":                 nil,
 	} {
@@ -78,6 +78,18 @@ func TestChartControllerCredentials(t *testing.T) {
 		if !slices.Equal(signers, want) {
 			t.Errorf("with %s, the containers %v get the signing secret, want %v", set, signers, want)
 		}
+	}
+}
+
+// TestChartControllerRenewsItsToken checks that a sidecar renews the token that the controller starts with.
+func TestChartControllerRenewsItsToken(t *testing.T) {
+	steps := controllerPod(t, render(t, defaultValues, withController)).Spec.InitContainers
+	want, got := steps[len(steps)-2], steps[len(steps)-1]
+	want.Name = "renew-token"
+	want.RestartPolicy = new(corev1.ContainerRestartPolicyAlways)
+	want.Args = append(want.Args, "--renew")
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("the last init container is\n%+v, want\n%+v", got, want)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/internal/inputfile"
 	"github.com/org/envoy-control-plane/internal/atomicfile"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 const (
@@ -48,6 +49,7 @@ type grant struct {
 	allTenants           bool
 	secretFile           string
 	to                   string
+	renew                bool
 }
 
 func tokenCreate(env *cli.Env) *cobra.Command {
@@ -82,6 +84,7 @@ is set.`,
 	flags.BoolVar(&g.allTenants, "all-tenants", false, "make the token valid for all tenants, regardless of its role")
 	flags.StringVar(&g.secretFile, "secret-file", "", "`FILE` with the control plane's JWT secret (JWT_SECRET_FILE; default: the value of JWT_SECRET)")
 	flags.StringVar(&g.to, "to", "", "write the token to this `FILE`, readable only by its owner, instead of printing it")
+	flags.BoolVar(&g.renew, "renew", false, "keep running, and replace the signed token in --to after a third of its lifetime")
 	cli.CompleteFlag(cmd, "role", cli.OneOf(roles))
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := env.CheckOffline(); err != nil {
@@ -90,9 +93,31 @@ is set.`,
 		if g.allTenants && (cmd.Flags().Changed("tenant") || env.Getenv("ECP_TENANT") != "") {
 			return cli.Misuse("specify either --tenant or --all-tenants, not both")
 		}
+		if g.renew {
+			return renewToken(cmd.Context(), env, g, env.TenantGiven(cmd))
+		}
 		return createToken(cmd.Context(), env, g, env.TenantGiven(cmd))
 	}
 	return cmd
+}
+
+// renewToken keeps a valid token in a file until ctx ends.
+func renewToken(ctx context.Context, env *cli.Env, g *grant, bound bool) error {
+	secret, err := g.secret()
+	if err != nil {
+		return err
+	}
+	if secret == nil || g.to == "" {
+		return cli.Misuse("--renew requires --to and the JWT secret; a cluster-issued token with --ttl 0 needs no renewal")
+	}
+	for {
+		if err := createToken(ctx, env, g, bound); err != nil {
+			return err
+		}
+		if !wait.Sleep(ctx, g.ttl/3) {
+			return nil
+		}
+	}
 }
 
 // createToken prints a token. bound means that the user has set a tenant.
@@ -124,19 +149,19 @@ func createToken(ctx context.Context, env *cli.Env, g *grant, bound bool) error 
 		return err
 	}
 	if g.to != "" {
-		return saveToken(g.to, made["token"])
+		return g.save(made["token"])
 	}
 	return env.Show(made, func(t *cli.Table) { t.Line("%s", made["token"]) })
 }
 
-// saveToken writes a token to a private file. On Unix it writes in place, since the file may be a pipe
-// or a mount.
-func saveToken(path, token string) error {
+// save writes a token to a private file. It writes in place, since the file may be a pipe or a mount,
+// except in a renewal, which has concurrent readers, and on Windows, where os.WriteFile ignores the mode.
+func (g *grant) save(token string) error {
 	write := os.WriteFile
-	if runtime.GOOS == "windows" { // where os.WriteFile ignores the mode
+	if g.renew || runtime.GOOS == "windows" {
 		write = atomicfile.Write
 	}
-	return write(path, []byte(token+"\n"), 0o600)
+	return write(g.to, []byte(token+"\n"), 0o600)
 }
 
 // orderToken has the cluster make the token.

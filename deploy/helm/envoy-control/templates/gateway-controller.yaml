@@ -25,6 +25,7 @@
   {{- $connection = append $connection "--ca=/run/authority/nodes.crt" }}
   {{- $mounts = append $mounts (dict "name" "authority" "mountPath" "/run/authority" "readOnly" true) }}
 {{- end }}
+{{- $signToken := "/ecpctl, token, create, --subject=gateway-controller, --role=operator, --ttl=365d, --to=/run/token/token" }}
 {{- $proxies := include "ec.managesProxies" . }}
 # One pod holds the Lease and writes; the others keep their caches synced, ready to take over.
 apiVersion: apps/v1
@@ -96,8 +97,14 @@ spec:
             {{- toYaml $mounts | nindent 12 }}
         {{- if $authenticated }}
         - name: token
-          command: [/ecpctl, token, create, --subject=gateway-controller, --role=operator, --ttl=365d, --to=/run/token/token]
+          command: [{{ $signToken }}]
           args: [--tenant={{ $controller.tenant }}]
+          {{- include "ec.tokenSigner" . | nindent 10 }}
+        # A sidecar. Kubernetes does not wait for its first token, hence the step above.
+        - name: renew-token
+          restartPolicy: Always
+          command: [{{ $signToken }}]
+          args: [--tenant={{ $controller.tenant }}, --renew]
           {{- include "ec.tokenSigner" . | nindent 10 }}
         {{- end }}
       {{- end }}

@@ -123,6 +123,19 @@ func (c *container) run(ctx context.Context) error {
 	return err
 }
 
+// startSidecar starts an init container that runs until ctx ends. An earlier exit counts as a crash.
+func (c *container) startSidecar(ctx context.Context) error {
+	process, err := c.start(ctx)
+	if err != nil {
+		return err
+	}
+	go func() {
+		<-process.done
+		c.pod.crashed(ctx, fmt.Errorf("the sidecar %s exited: %s", c.Name, process.ProcessState))
+	}()
+	return nil
+}
+
 // exec starts a process in the container. It is killed when ctx ends.
 func (c *container) exec(ctx context.Context, argv []string) (*process, error) {
 	log, err := os.OpenFile(c.pod.logFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)

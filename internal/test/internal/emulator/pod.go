@@ -24,7 +24,7 @@ import (
 // backoff is the time before a container is started again.
 const backoff = time.Second
 
-// Pod is a pod that the kubelet has started. It may have init containers and one main container.
+// Pod is a pod that the kubelet has started. It may have init containers, sidecars and one main container.
 type Pod struct {
 	// Pod is the object as it was when the pod started.
 	*corev1.Pod
@@ -85,7 +85,11 @@ func (p *Pod) runContainers(ctx, running context.Context) error {
 		if err != nil {
 			return err
 		}
-		if !p.retry(running, func() error { return c.run(running) }) {
+		run := c.run
+		if c.RestartPolicy != nil {
+			run = c.startSidecar
+		}
+		if !p.retry(running, func() error { return run(running) }) {
 			return nil
 		}
 	}
