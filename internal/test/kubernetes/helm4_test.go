@@ -26,7 +26,7 @@ func installWithHelm4(t *testing.T, namespace string) helm4Release {
 	}
 	r := helm4Release{t: t, namespace: namespace, helmDir: filepath.Dir(paths[0])}
 	chart{namespace: namespace}.prepare(t)
-	r.must(`helm -n $NS install envoy-control $CHART --values internal/test/helm/cases/default.yaml \
+	r.must(`helm -n $NS install envoy-control $CHART --values ` + plaintextValues + ` \
 		--set namespace.create=false,autoscaling.enabled=false,replicaCount=3,persistence.whenScaled=Delete,image.tag=v1`)
 	r.wantImage("envoy-control-plane:v1")
 	return r
