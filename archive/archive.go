@@ -27,6 +27,8 @@ type Archive struct {
 	wake chan struct{}
 	// refusals and actions have the entries of the audit log that are not events.
 	refusals, actions *auditQueue
+	// denials passes denied requests on to refusals.
+	denials *denialFolder
 	// beforeStep is called before each step of a batch. Tests make it fail.
 	beforeStep func(step) error
 
@@ -52,14 +54,18 @@ func New(cfg Config, deps Deps) (*Archive, error) {
 		wake: make(chan struct{}, 1), beforeStep: func(step) error { return nil },
 	}
 	a.refusals, a.actions = newAuditQueues()
+	a.denials = newDenialFolder(a.refusals.add)
 	a.metrics = newMetrics(deps.Registry, a)
 	return a, nil
 }
 
 // Applied tells the writer that there may be something to do. It never blocks.
-func (a *Archive) Applied(*fsm.State, []*fsmpb.Event) {
+func (a *Archive) Applied(*fsm.State, []*fsmpb.Event) { notify(a.wake) }
+
+// notify sends a signal, unless one is already waiting.
+func notify(signals chan<- struct{}) {
 	select {
-	case a.wake <- struct{}{}:
+	case signals <- struct{}{}:
 	default:
 	}
 }
@@ -85,8 +91,14 @@ func (a *Archive) Run(ctx context.Context) error {
 	}()
 	var background sync.WaitGroup
 	defer background.Wait()
-	background.Go(func() { a.storeAudit(ctx, a.refusals) })
-	background.Go(func() { a.storeAudit(ctx, a.actions) })
+	// The queue of denials stops after the folder, whose last counts it must store.
+	folding, stopRefusals := context.WithCancel(context.WithoutCancel(ctx))
+	background.Go(func() {
+		defer stopRefusals()
+		a.denials.run(ctx)
+	})
+	background.Go(func() { a.runAudit(folding, a.refusals) })
+	background.Go(func() { a.runAudit(ctx, a.actions) })
 	if a.cfg.ReadURL != a.cfg.DatabaseURL {
 		background.Go(func() { pool.WatchReplicas(ctx) })
 	}

@@ -3,8 +3,10 @@ package archive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -25,7 +27,7 @@ import (
 // have separate queues, connections and tables, so that a flood of denials cannot displace an action.
 
 const (
-	// maxWaitingAuditEntries is the number of denied requests that a node keeps in memory until
+	// maxWaitingAuditEntries is the number of denied requests that a node keeps until
 	// Postgres has stored them, and likewise of administrative actions. Further ones are dropped.
 	maxWaitingAuditEntries = 10_000
 	// maxAuditFieldBytes limits each field of such an entry, most of which the caller chooses.
@@ -44,14 +46,16 @@ const (
 	actionsTable  = "admin_actions"
 )
 
+var errNoCluster = errors.New("the node does not belong to a cluster yet")
+
 // auditColumns are the columns that both tables have.
 var auditColumns = []string{
 	"cluster", "at", "node", "what", "tenant", "fleet", "by", "address", "request_id", "credential", "detail",
 }
 
 // Refused queues a denied request for the audit log. It never blocks, and drops the entry if too many
-// are waiting.
-func (a *Archive) Refused(e wire.AuditEntry) { a.refusals.add(e) }
+// are waiting. The repeated unauthenticated requests of an address share one entry a minute.
+func (a *Archive) Refused(e wire.AuditEntry) { a.denials.add(e, time.Now()) }
 
 // RecordAction is like Refused, for an administrative action that causes no event with its caller.
 func (a *Archive) RecordAction(e wire.AuditEntry) {
@@ -66,25 +70,28 @@ func (a *Archive) AuditError(now time.Time) error {
 	if cause == nil {
 		return nil
 	}
-	return fmt.Errorf("its audit entries (%d) have waited for over a minute, and are lost if it stops: %w",
+	return fmt.Errorf("its audit entries (%d) have waited for over a minute: %w",
 		a.actions.len()+a.refusals.len(), cause)
 }
 
 // auditQueue holds the entries for one table until they are stored. Any goroutine may add entries,
 // but only storeAudit removes them.
 type auditQueue struct {
-	table   string
-	dropped prometheus.Counter
+	table                string
+	dropped, spoolErrors prometheus.Counter
 	// flushTimeout is auditFlushTimeout, except in tests.
 	flushTimeout time.Duration
-	// wake signals a new entry. It has room for one signal.
-	wake chan struct{}
-	// inDoubt is the size of the last batch if storing it has failed, and otherwise 0. The failure may
-	// have followed the commit. Only storeAudit uses it.
+	// wake signals a new entry to storeAudit, and changed any change to the spool. Each has room for
+	// one signal.
+	wake, changed chan struct{}
+	// inDoubt is the number of oldest entries that Postgres may have already, because a failure or a
+	// restart may have followed the commit. Only the goroutine of storeAudit uses it.
 	inDoubt int
 
 	mu      sync.Mutex
 	entries []wire.AuditEntry // oldest first
+	// removed counts the entries that have left the queue. It is the position of the oldest entry.
+	removed int
 	// waitingSince is when the first entry arrived, or else when the last batch was stored.
 	waitingSince time.Time
 	// fault is the error of the last attempt, or nil if it succeeded.
@@ -93,9 +100,16 @@ type auditQueue struct {
 
 // newAuditQueues returns both queues. newMetrics registers their counters.
 func newAuditQueues() (refusals, actions *auditQueue) {
+	spoolErrors := prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "ecp_archive_audit_disk_errors_total",
+		Help: "Failures to write, read or delete the waiting audit entries in this node's data directory.",
+	})
 	queue := func(table, metric, help string) *auditQueue {
 		dropped := prometheus.NewCounter(prometheus.CounterOpts{Name: metric, Help: help})
-		return &auditQueue{table: table, dropped: dropped, flushTimeout: auditFlushTimeout, wake: make(chan struct{}, 1)}
+		return &auditQueue{
+			table: table, dropped: dropped, spoolErrors: spoolErrors, flushTimeout: auditFlushTimeout,
+			wake: make(chan struct{}, 1), changed: make(chan struct{}, 1),
+		}
 	}
 	const why = " that this node did not write to the audit log, because too many were waiting or Postgres rejected them."
 	refusals = queue(refusalsTable, "ecp_archive_refusals_dropped_total", "Denied requests"+why)
@@ -110,18 +124,38 @@ func (q *auditQueue) add(e wire.AuditEntry) {
 		q.dropped.Inc()
 		return
 	}
+	if len(q.entries) == 0 {
+		q.waitingSince = time.Now()
+	}
+	q.entries = append(q.entries, truncateFields(e))
+	notify(q.wake)
+	notify(q.changed)
+}
+
+// truncateFields limits each field of an entry to maxAuditFieldBytes.
+func truncateFields(e wire.AuditEntry) wire.AuditEntry {
 	for _, field := range []*string{&e.What, &e.Tenant, &e.Fleet, &e.By, &e.Address, &e.RequestID, &e.Credential, &e.Detail} {
 		// A substring would keep the request's whole URL in memory.
 		*field = strings.Clone((*field)[:min(len(*field), maxAuditFieldBytes)])
 	}
-	if len(q.entries) == 0 {
-		q.waitingSince = time.Now()
-	}
-	q.entries = append(q.entries, e)
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	return e
+}
+
+// restore puts the entries of the previous process before all others.
+func (q *auditQueue) restore(entries []wire.AuditEntry) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.entries = append(entries, q.entries...)
+	q.inDoubt = len(entries)
+	q.waitingSince = time.Now()
+	notify(q.wake)
+}
+
+// since returns the position of the oldest entry, and a copy of the entries from a position on.
+func (q *auditQueue) since(position int) (oldest int, entries []wire.AuditEntry) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.removed, slices.Clone(q.entries[max(0, position-q.removed):])
 }
 
 func (q *auditQueue) len() int {
@@ -142,8 +176,11 @@ func (q *auditQueue) remove(n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.entries = slices.Delete(q.entries, 0, n)
+	q.removed += n
+	q.inDoubt = max(0, q.inDoubt-n)
 	q.waitingSince = time.Now()
 	q.fault = nil
+	notify(q.changed)
 }
 
 // fail records a failed attempt, and reports whether it is the first since the last success.
@@ -163,6 +200,19 @@ func (q *auditQueue) overdue(now time.Time) error {
 		return nil
 	}
 	return q.fault
+}
+
+// runAudit keeps a queue's entries on disk and stores them, until ctx ends.
+func (a *Archive) runAudit(ctx context.Context, q *auditQueue) {
+	if a.cfg.AuditDir != "" {
+		spool := &auditSpool{dir: filepath.Join(a.cfg.AuditDir, q.table), queue: q, log: a.log}
+		spool.load()
+		var spooling sync.WaitGroup
+		spooling.Go(func() { spool.run(ctx) })
+		defer spool.update() // deletes the entries that flushAudit has stored
+		defer spooling.Wait()
+	}
+	a.storeAudit(ctx, q)
 }
 
 // storeAudit stores a queue's entries in batches, and retries a batch that fails, until ctx ends.
@@ -205,6 +255,9 @@ func (a *Archive) flushAudit(ctx context.Context, q *auditQueue) {
 
 // storeAuditBatch stores the oldest entries of a queue that is not empty, and removes them from it.
 func (a *Archive) storeAuditBatch(ctx context.Context, q *auditQueue) error {
+	if a.cluster.State().Identity().GetClusterId() == "" {
+		return errNoCluster // no query would find the rows
+	}
 	ctx, cancel := context.WithTimeout(ctx, a.cfg.Timeout)
 	defer cancel()
 	conn, err := postgres.Connect(ctx, a.cfg.DatabaseURL, program)
@@ -212,41 +265,56 @@ func (a *Archive) storeAuditBatch(ctx context.Context, q *auditQueue) error {
 		return fmt.Errorf("connect: %w", err)
 	}
 	defer func() { _ = conn.Close(ctx) }() // the rows are stored, or the error says why not
+	batch := q.oldest(maxAuditBatch)
+	missing := batch
 	if q.inDoubt > 0 {
-		stored, err := a.hasAuditEntry(ctx, conn, q.table, q.oldest(q.inDoubt)[q.inDoubt-1])
-		if err != nil {
-			return fmt.Errorf("look for the previous batch: %w", err)
-		}
-		if stored {
-			q.remove(q.inDoubt)
-			q.inDoubt = 0
-			return nil
+		batch = batch[:min(len(batch), q.inDoubt)]
+		if missing, err = a.missingAuditEntries(ctx, conn, q.table, batch); err != nil {
+			return fmt.Errorf("look for entries that are already stored: %w", err)
 		}
 	}
-	batch := q.oldest(maxAuditBatch)
-	columns, rows := a.auditRows(batch)
-	err = pgtext.Copy(ctx, conn, begin, q.table, columns, rows)
+	if len(missing) > 0 {
+		columns, rows := a.auditRows(missing)
+		err = pgtext.Copy(ctx, conn, begin, q.table, columns, rows)
+	}
 	if refused(err) != nil {
 		// A retry would fail in the same way, and block all later entries.
-		q.dropped.Add(float64(len(batch)))
-		a.log.Warn("archive: dropped audit entries that Postgres rejected", "table", q.table, "entries", len(batch), "error", err)
+		q.dropped.Add(float64(len(missing)))
+		a.log.Warn("archive: dropped audit entries that Postgres rejected", "table", q.table, "entries", len(missing), "error", err)
 	} else if err != nil {
-		q.inDoubt = len(batch)
+		q.inDoubt = max(q.inDoubt, len(batch))
 		return fmt.Errorf("insert: %w", err)
 	}
 	q.remove(len(batch))
-	q.inDoubt = 0
 	return nil
 }
 
-// hasAuditEntry reports whether a table has an entry of this node. A batch is one transaction, so its
-// last entry stands for all.
-func (a *Archive) hasAuditEntry(ctx context.Context, conn *pgx.Conn, table string, e wire.AuditEntry) (bool, error) {
-	query := "SELECT EXISTS (SELECT FROM " + table + " WHERE cluster = $1 AND at = $2 AND node = $3 AND request_id = $4)"
-	cluster := a.cluster.State().Identity().GetClusterId()
-	var exists bool
-	err := conn.QueryRow(ctx, query, cluster, timeOf(e.At.UnixNano()), a.cfg.Node, clean(e.RequestID)).Scan(&exists)
-	return exists, err
+// missingAuditEntries returns those of this node's entries that a table lacks.
+func (a *Archive) missingAuditEntries(
+	ctx context.Context, conn *pgx.Conn, table string, entries []wire.AuditEntry,
+) ([]wire.AuditEntry, error) {
+	var times []time.Time
+	var requests []string
+	for _, e := range entries {
+		times = append(times, timeOf(e.At.UnixNano()))
+		requests = append(requests, clean(e.RequestID))
+	}
+	// LATERAL with LIMIT makes each entry one lookup in the index, however large the table is.
+	query := `SELECT e.n FROM unnest($3::timestamptz[], $4::text[]) WITH ORDINALITY AS e (at, request_id, n)
+		LEFT JOIN LATERAL (SELECT true AS found FROM ` + table + `
+			WHERE cluster = $1 AND at = e.at AND node = $2 AND request_id = e.request_id LIMIT 1) AS stored ON true
+		WHERE found IS NULL ORDER BY e.n`
+	rows, err := conn.Query(ctx, query, a.cluster.State().Identity().GetClusterId(), a.cfg.Node, times, requests)
+	if err != nil {
+		return nil, err
+	}
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (wire.AuditEntry, error) {
+		var n int
+		if err := row.Scan(&n); err != nil {
+			return wire.AuditEntry{}, err
+		}
+		return entries[n-1], nil
+	})
 }
 
 // auditRows converts a batch. Audit entries bypass Raft, so they are also stored below fsm.FloorLevel.

@@ -23,6 +23,8 @@ type Config struct {
 	DatabaseURL, ReadURL string
 	// Node is the id of this node. It is stored with the cursor.
 	Node string
+	// AuditDir keeps the audit entries that wait for Postgres. If it is empty, a restart loses them.
+	AuditDir string
 
 	// BatchEvents (16384) and BatchBytes (16 MiB) bound one transaction. Much smaller ones make the
 	// writer slower, because nothing is stored between two of them.
@@ -44,6 +46,8 @@ type Config struct {
 	Retention time.Duration
 	// MetricsRetention is the same for the metrics of proxies.
 	MetricsRetention time.Duration
+	// MaxMetricsBytes limits the size of those metrics, with their indexes; 0 means no limit.
+	MaxMetricsBytes int64
 
 	// Overflow, ReplayWindow and MaxOutboxBytes become the cluster's settings when this
 	// node leads. Zero values of the last two change nothing.

@@ -9,8 +9,8 @@ import (
 // metrics of the archive. The gauges are computed from the replicated state when they are
 // read, so every node has them.
 type metrics struct {
-	batches, events, errors, gaps prometheus.Counter
-	seconds                       prometheus.Histogram
+	batches, events, errors, gaps, evictedDays prometheus.Counter
+	seconds                                    prometheus.Histogram
 	// defaultRows has values only while this node writes.
 	defaultRows  *prometheus.GaugeVec
 	waitingReads prometheus.Gauge
@@ -28,6 +28,8 @@ func newMetrics(registry prometheus.Registerer, a *Archive) *metrics {
 		events:  counter("ecp_archive_events_total", "Events that this node wrote to the archive."),
 		errors:  counter("ecp_archive_errors_total", "Errors that this node encountered while writing to or maintaining the archive database."),
 		gaps:    counter("ecp_archive_gap_events_total", "Events dropped from the outbox before this node could archive them."),
+		evictedDays: counter("ecp_archive_metrics_evicted_days_total",
+			"Days of proxy metrics that this node deleted to stay below --proxy-metrics-max-gib."),
 		waitingReads: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "ecp_archive_waiting_reads", Help: "Archive queries on this node that are waiting for a database connection.",
 		}),
@@ -44,7 +46,7 @@ func newMetrics(registry prometheus.Registerer, a *Archive) *metrics {
 		return m
 	}
 	registry.MustRegister(m.batches, m.events, m.errors, m.gaps, m.seconds, m.defaultRows, m.waitingReads,
-		a.refusals.dropped, a.actions.dropped,
+		a.refusals.dropped, a.actions.dropped, a.actions.spoolErrors, a.denials.folded, m.evictedDays,
 		gauge("ecp_archive_waiting_audit_entries", "Denied requests and administrative actions that this node has yet to write to the audit log.",
 			func() float64 { return float64(a.refusals.len() + a.actions.len()) }),
 		gauge("ecp_archive_lag_events", "Events not yet written to the archive.", func() float64 {

@@ -49,7 +49,7 @@ type session struct {
 	// withoutJSON is set while an event is stored without its JSON.
 	withoutJSON bool
 
-	checked, maintained, counted, quarantineCounted time.Time
+	checked, maintained, counted, quarantineCounted, metricsLimited time.Time
 
 	// All events up to digested are digested. After a failure the next attempt is at
 	// digestAt. digestMonth is the last month that has partitions.
@@ -168,6 +168,7 @@ func (s *session) writeOnce(ctx context.Context) (more bool, err error) {
 		return false, nil // logged; the database is not at fault, and the next pass tries again
 	}
 	s.maintain(ctx, st)
+	s.limitMetrics(ctx)
 	s.countDefaults(ctx)
 	if err := errors.Join(s.check(ctx), s.countQuarantined(ctx)); err != nil {
 		return false, err

@@ -51,7 +51,7 @@ func TestApplyRestrictsOwnerFunctionsToWriters(t *testing.T) {
 	mustExec(t, conn, "GRANT "+prefix+"table TO "+prefix+"member")
 	mustExec(t, conn, "GRANT SELECT ON ALL TABLES IN SCHEMA public TO "+prefix+"reader")
 	mustApply(t, conn)
-	for role, want := range map[string]int{"columns": 5, "table": 5, "member": 5, "reader": 0} {
+	for role, want := range map[string]int{"columns": 6, "table": 6, "member": 6, "reader": 0} {
 		wantCallable(t, conn, prefix+role, want)
 	}
 	wantCallable(t, conn, "public", 0)
@@ -62,7 +62,7 @@ func TestApplyRestrictsOwnerFunctionsToWriters(t *testing.T) {
 	// An administrator's later decision stays.
 	mustExec(t, conn, "REVOKE ALL ON FUNCTION archive_drop_partition FROM "+prefix+"table")
 	mustApply(t, conn)
-	wantCallable(t, conn, prefix+"table", 4)
+	wantCallable(t, conn, prefix+"table", 5)
 }
 
 // An owner that is no superuser repairs its own schema, and leaves the administrator's alone.
@@ -72,10 +72,10 @@ func TestApplyRestrictsOnlyItsOwnFunctions(t *testing.T) {
 	mustExec(t, conn, "SET ROLE "+prefix+"owner; SET search_path = ecp")
 	mustApply(t, conn)
 	mustExec(t, conn, "GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA ecp TO PUBLIC")
-	wantCallable(t, conn, "public", 10)
+	wantCallable(t, conn, "public", 12)
 	mustApply(t, conn)
-	wantCallable(t, conn, "public", 5)
-	wantCallable(t, conn, prefix+"owner", 10)
+	wantCallable(t, conn, "public", 6)
+	wantCallable(t, conn, prefix+"owner", 12)
 }
 
 func TestApplySucceedsWhereItCannotRestrictFunctions(t *testing.T) {
@@ -89,7 +89,7 @@ func TestApplySucceedsWhereItCannotRestrictFunctions(t *testing.T) {
 			mustExec(t, conn, strings.ReplaceAll(setup, "WRITER", prefix+"writer"))
 			mustApply(t, conn)
 			mustExec(t, conn, "RESET default_transaction_read_only")
-			wantCallable(t, conn, "public", 5)
+			wantCallable(t, conn, "public", 6)
 		})
 	}
 }

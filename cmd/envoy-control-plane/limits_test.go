@@ -62,7 +62,7 @@ var limitSections = []struct {
 		"fsm.defaultRevisionHistory", "fsm.maxRollouts", "fsm.maxUnstableRollouts", "fsm.maxSpan",
 		"fsm.pastContents", "fsm.pastHours", "--proxy-retention",
 		"fsm.maxRecentEvents", "--archive-replay-window", "fsm.defaultMaxOutboxBytes", "fsm.outboxReserveBytes",
-		"archive.maxWaitingAuditEntries",
+		"archive.maxWaitingAuditEntries", "archive.maxFoldedAddresses",
 	}},
 	{"Rollouts", []string{
 		"xds/session.maxIgnoredSecrets", "api/internal/revert.maxSearchedRevisions", "fsm.MaxSubjects",

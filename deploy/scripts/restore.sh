@@ -62,7 +62,7 @@ BEGIN
         SELECT p.oid::regprocedure AS name, c.oid AS cursor_table
         FROM pg_proc p JOIN pg_class c ON c.relnamespace = p.pronamespace AND c.relname = 'archive_cursor'
         WHERE p.proname IN ('archive_make_partition', 'archive_drop_partition', 'archive_trim_default',
-                            'proxy_metrics_make_day', 'proxy_metrics_drop_days')
+                            'proxy_metrics_make_day', 'proxy_metrics_drop_days', 'proxy_metrics_limit_size')
           AND pg_has_role(p.proowner, 'USAGE')
           AND has_function_privilege('public', p.oid, 'EXECUTE')
           AND NOT has_any_column_privilege('public', c.oid, 'UPDATE')

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net/url"
 	"slices"
 	"strconv"
@@ -149,6 +150,9 @@ func (c *Config) checkMetrics() []error {
 	}
 	if err := rollup.CheckInterval(c.ProxyMetricsInterval); err != nil {
 		mistake("--proxy-metrics-interval: %w", err)
+	}
+	if c.ProxyMetricsMaxGiB < 0 || c.ProxyMetricsMaxGiB > math.MaxInt32 {
+		mistake("--proxy-metrics-max-gib: must be between 0 and %d, got %d", math.MaxInt32, c.ProxyMetricsMaxGiB)
 	}
 	if c.ProxyMetricsRetention < 0 {
 		mistake("--proxy-metrics-retention: must not be negative, got %s", c.ProxyMetricsRetention)

@@ -62,6 +62,7 @@ type Config struct {
 	proxyMetrics          []string
 	ProxyMetricsInterval  time.Duration
 	ProxyMetricsRetention time.Duration
+	ProxyMetricsMaxGiB    int
 
 	backupTo       string
 	BackupTarget   backup.Target // read from backupTo, nil for "none"
@@ -151,6 +152,7 @@ var Settings = []Setting{
 	{"proxy-metrics", "PROXY_METRICS"},
 	{"proxy-metrics-interval", "PROXY_METRICS_INTERVAL"},
 	{"proxy-metrics-retention", "PROXY_METRICS_RETENTION"},
+	{"proxy-metrics-max-gib", "PROXY_METRICS_MAX_GIB"},
 	{"backup-to", "BACKUP_TO"},
 	{"backup-every", "BACKUP_EVERY"},
 	{"backup-keep", "BACKUP_KEEP"},
@@ -244,6 +246,7 @@ func (c *Config) Register(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&c.proxyMetrics, "proxy-metrics", nil, "names of the proxy metrics to store, comma-separated; * is a wildcard; none: store no metrics (default: load, error, latency and health metrics)")
 	flags.DurationVar(&c.ProxyMetricsInterval, "proxy-metrics-interval", time.Minute, "resolution of stored proxy metrics; must be at least 10s and divide an hour evenly")
 	flags.DurationVar(&c.ProxyMetricsRetention, "proxy-metrics-retention", 14*24*time.Hour, "how long proxy metrics are kept, in whole days; 0: forever")
+	flags.IntVar(&c.ProxyMetricsMaxGiB, "proxy-metrics-max-gib", 20, "size limit of stored proxy metrics; the oldest days are deleted first; 0: none")
 	flags.StringVar(&c.backupTo, "backup-to", "", "where the leader stores backups: a directory, "+
 		"s3://BUCKET/PREFIX?endpoint=URL&region=NAME&path-style=true, or none "+
 		"(default: scheduled-backups in --data-dir, or the systemd unit's backup directory)")

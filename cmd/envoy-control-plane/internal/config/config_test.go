@@ -126,7 +126,7 @@ func TestEveryMistakeIsNamed(t *testing.T) {
 	_, err := parse(t, env, "--node-id", "a b", "--bind", "here", "--xds-port", "70000", "--raft-port", "7946",
 		"--log-level", "loud", "--grafana-url", "grafana:3000", "--log-format", "xml", "--bootstrap-expect", "3", "--initial-members", "a,b",
 		"--archive-replay-window", "0s", "--stop-timeout", "-1s", "--stale-after", "-1s", "--replace-after", "-1s", "--forget-after", "-1s", "--drain-time", "0s", "--xds-balance", "maybe", "--event-streams", "0",
-		"--proxy-metrics", "a b", "--proxy-metrics-interval", "7s", "--proxy-metrics-retention", "-1s",
+		"--proxy-metrics", "a b", "--proxy-metrics-interval", "7s", "--proxy-metrics-retention", "-1s", "--proxy-metrics-max-gib", "-1",
 		"--jwt-secret-file", "/nowhere", "--database-read-url", "x", "--advertise", "0.0.0.0", "--zone", strings.Repeat("z", 64), "--from-cluster", "c",
 		"--secrets-key-file", "/nowhere/keys", "--proxy-grace", "-1s", "--proxy-retention", "-1s",
 		"--backup-to", "s3://b?style=path", "--backup-every", "1ms", "--backup-keep", "-1", "--backup-keep-for", "-1s")
@@ -136,7 +136,7 @@ func TestEveryMistakeIsNamed(t *testing.T) {
 	for _, want := range []string{
 		"SERVER_PORT", "--archive-overflow", "--node-id", "--bind", "--xds-port: must be between 1 and 65535, got 70000", "--gossip-port: port 7946 is already used by --raft-port",
 		"--log-level", "--grafana-url", "--log-format", "--bootstrap-expect: 3 nodes are expected, but --initial-members names 2", "--join: required so that the 3 nodes", "--archive-replay-window", "--stop-timeout", "--stale-after", "--replace-after", "--forget-after", "--drain-time", "--xds-balance", "--event-streams",
-		"--proxy-metrics:", "--proxy-metrics-interval", "--proxy-metrics-retention",
+		"--proxy-metrics:", "--proxy-metrics-interval", "--proxy-metrics-retention", "--proxy-metrics-max-gib",
 		"--jwt-secret-file", "--database-read-url", "--advertise", "--zone", "--from-cluster", "--secrets-key-file", "--proxy-grace", "--proxy-retention",
 		"--backup-to: bucket \"b\"", "unknown parameter \"style\"", "--backup-every", "--backup-keep: must not be negative, got -1", "--backup-keep-for",
 	} {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"path/filepath"
 
 	"github.com/org/envoy-control-plane/archive"
 	"github.com/org/envoy-control-plane/archive/rollup"
@@ -21,8 +22,10 @@ func newArchive(c *config.Config, s *server, messages *resource.Decoder) (*archi
 	}
 	return archive.New(archive.Config{
 		DatabaseURL: c.DatabaseURL, ReadURL: c.DatabaseReadURL, Node: c.NodeID,
+		AuditDir: filepath.Join(c.DataDir, "audit"),
 		Overflow: overflow, ReplayWindow: c.ArchiveReplayWindow,
 		Retention: c.ArchiveRetention, MetricsRetention: c.ProxyMetricsRetention,
+		MaxMetricsBytes: int64(c.ProxyMetricsMaxGiB) << 30,
 	}, archive.Deps{
 		Log: s.log.With("part", "archive"), Registry: s.registry, Cluster: lateCluster{s},
 		JSON: func(typeURL string, body []byte) (json.RawMessage, error) { return messages.JSON(typeURL, body) },
