@@ -69,9 +69,7 @@ var problemCases = map[diagnosis.Code]problemCase{
 		x.report.Nodes[1].Healthy = false
 		x.nodes["n2"] = diagnosis.Node{Restarting: true}
 	}},
-	diagnosis.CertificateExpires: {"warning", "cluster", func(x *installation) {
-		x.report.Nodes[1].CertificateExpiry = time.Now().Add(time.Hour).UnixNano()
-	}},
+	diagnosis.CertificateExpires: nodeFinding("warning", diagnosis.CertificateExpires),
 	diagnosis.UpgradeUnfinished: {"warning", "cluster", func(x *installation) {
 		x.report.Nodes[1].Build = "v1.0.0"
 	}},

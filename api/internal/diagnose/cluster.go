@@ -130,9 +130,6 @@ func (k *checkup) checkNode(n *fsmpb.NodeReport, details diagnosis.Node, withLea
 		p.Severity = cmp.Or(f.Severity, p.Severity)
 		explained = explained || f.Code == diagnosis.StorageFull
 	}
-	if cause := nodeCertificateProblem(n, k.now); cause != "" {
-		k.Add(diagnosis.CertificateExpires, subject, cause, showCluster)
-	}
 	switch reason := rest.Redact(k.who, n.GetReason()); {
 	case n.GetHealthy() || explained:
 	case details.Restarting:
@@ -153,18 +150,7 @@ func NodeProblem(n *fsmpb.NodeReport, details diagnosis.Node) string {
 			causes = append(causes, f.Cause)
 		}
 	}
-	if cause := nodeCertificateProblem(n, time.Now()); cause != "" {
-		causes = append(causes, cause)
-	}
 	return strings.Join(causes, "; ")
-}
-
-func nodeCertificateProblem(n *fsmpb.NodeReport, now time.Time) string {
-	expiry := n.GetCertificateExpiry()
-	if expiry == 0 || !fsm.ExpiresSoon(&fsmpb.Certificate{NotAfter: expiry}, now) {
-		return ""
-	}
-	return "its certificate " + describeExpiry(expiry, now)
 }
 
 func describeExpiry(nanos int64, now time.Time) string {

@@ -96,9 +96,8 @@ identity:
   # Issuer or ClusterIssuer of the node certificates. It must not issue any other certificates.
   # Default: NAME-nodes.
   issuer: {kind: Issuer, name: ""}
-  # Certificate lifetime. csi-driver renews a certificate when a third of its lifetime remains. Keep
-  # that third above one week, or the CertificateExpires alert fires. Nodes load renewed
-  # certificates without a restart.
+  # Certificate lifetime. csi-driver renews a certificate when a third of its lifetime remains. Nodes
+  # load renewed certificates without a restart.
   duration: 720h
   # Secrets or ConfigMaps with the certificates (key "ca.crt") of the two certificate authorities
   # (CAs). Default: NAME-nodes and NAME-proxies.

@@ -3,11 +3,8 @@ import { path } from "../client/api";
 import { useData } from "../client/live";
 import { Ago, Badge, Command, count, Trouble, useTitle } from "../components/parts";
 import { Table } from "../components/table";
-import { formatDate, formatDateTime } from "../components/time";
+import { formatDate } from "../components/time";
 import type { Cluster, Node } from "../wire";
-
-// The alert begins as early.
-const week = 7 * 86_400_000;
 
 export function ClusterPage() {
   useTitle("Cluster");
@@ -50,9 +47,7 @@ function NodeRow({ node: n, index, withRegion }: { node: Node; index: number; wi
   return (
     <tr>
       <td>{n.id}{n.leader && <small> leader</small>}{n.prefer_leader && !n.leader && <small> preferred leader</small>}{n.role !== "voter" && <small> non-voter</small>}</td>
-      <td><NodeState node={n} />{n.reason && <small> {n.reason}</small>}
-        {n.certificate_expiry && Date.parse(n.certificate_expiry) < Date.now() + week && <div><Badge state="overdue">certificate expires {formatDateTime(n.certificate_expiry)}</Badge></div>}
-      </td>
+      <td><NodeState node={n} />{n.reason && <small> {n.reason}</small>}</td>
       <td>{n.streams}</td>
       <td>{n.address}</td>
       {withRegion && <td>{n.region || "–"}</td>}

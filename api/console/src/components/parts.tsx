@@ -29,7 +29,7 @@ function ago(seconds: number): string {
 
 const day = 86_400_000;
 
-/** The time until a certificate expires. By default it warns in the last week, as the alert does. */
+/** The time until a certificate expires. By default it warns in the last week. */
 export function TimeLeft({ until, soon }: { until: string | number; soon?: boolean }) {
   const date = new Date(until), left = date.getTime() - now.value;
   const text = left < 0 ? `expired ${formatDate(date)}` : left < day ? "less than a day left" : `${count(Math.floor(left / day), "day")} left`;

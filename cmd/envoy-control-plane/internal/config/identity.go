@@ -3,6 +3,7 @@ package config
 import (
 	"bytes"
 	"cmp"
+	"crypto/x509"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -282,27 +283,27 @@ func (i *Identity) Files() map[string]*pki.Files {
 	return all
 }
 
-// Expiries returns, by use, the expiry of each certificate that someone must replace. A self-issued
-// certificate is represented by its CA: it always expires within a week, which would trigger alerts.
-func (i *Identity) Expiries() map[string]time.Time {
-	all := map[string]time.Time{}
+// Certificates returns, by use, each certificate that someone must replace. A self-issued
+// certificate is represented by its CA, because the node renews it.
+func (i *Identity) Certificates() map[string]*x509.Certificate {
+	all := map[string]*x509.Certificate{}
 	for use, f := range i.Files() {
-		all[use] = f.NotAfter()
+		all[use] = f.Leaf()
 		if i.Self.Supplies(f) {
-			all[use] = i.CAs.Current().Nodes.Certificate().NotAfter
+			all[use] = i.CAs.Current().Nodes.Certificate()
 		}
 	}
 	if i.CAs != nil {
-		all["proxy-ca"] = i.CAs.Current().Proxies.Certificate().NotAfter
+		all["proxy-ca"] = i.CAs.Current().Proxies.Certificate()
 	}
 	return all
 }
 
-// Expiry returns the earliest of the expiries, or zero if there are none.
+// Expiry returns the earliest expiry of the certificates, or zero if there are none.
 func (i *Identity) Expiry() (first time.Time) {
-	for _, at := range i.Expiries() {
-		if first.IsZero() || at.Before(first) {
-			first = at
+	for _, cert := range i.Certificates() {
+		if first.IsZero() || cert.NotAfter.Before(first) {
+			first = cert.NotAfter
 		}
 	}
 	return first

@@ -48,7 +48,7 @@ func RegisterNode(registry *prometheus.Registry, c *config.Config, warnings []co
 	if c.Keys != nil {
 		fleets.keys = c.Keys
 	}
-	registry.MustRegister(fleets, agents, newUpgradeCollector(node.State), newCertificateCollector(c.Identity.Expiries),
+	registry.MustRegister(fleets, agents, newUpgradeCollector(node.State), newCertificateCollector(c.Identity.Certificates),
 		newRenewedCollector(node.State), newSourceCollector(node.State), newWarningCollector(warnings),
 		newKeyCollector(c, node.State))
 }
@@ -255,27 +255,5 @@ func (f *fleetCollector) countProxies(st *fsm.State, counts map[fleetKey]*count)
 		default:
 			n.connected++
 		}
-	}
-}
-
-// certificateCollector says when the certificates of this node expire.
-type certificateCollector struct {
-	expiries func() map[string]time.Time
-	expires  *prometheus.Desc
-}
-
-func newCertificateCollector(expiries func() map[string]time.Time) *certificateCollector {
-	return &certificateCollector{expiries: expiries, expires: prometheus.NewDesc(
-		"ecp_certificate_expiry_timestamp_seconds", "Expiry time of each of this node's TLS certificates (peer, xds, http or proxy-ca), in seconds since the Unix epoch. For a self-issued certificate, the expiry time of the node CA.", []string{"use"}, nil,
-	)}
-}
-
-// Describe implements prometheus.Collector.
-func (c *certificateCollector) Describe(ch chan<- *prometheus.Desc) { ch <- c.expires }
-
-// Collect implements prometheus.Collector.
-func (c *certificateCollector) Collect(ch chan<- prometheus.Metric) {
-	for use, at := range c.expiries() {
-		ch <- prometheus.MustNewConstMetric(c.expires, prometheus.GaugeValue, float64(at.Unix()), use)
 	}
 }

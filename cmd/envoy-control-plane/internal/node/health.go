@@ -19,6 +19,7 @@ const (
 // findings returns the problems that only this node can know.
 func (s *server) findings() []diagnosis.Finding {
 	out := s.xds.ExpiredProxies()
+	out = append(out, expiringCertificates(s.cfg.Identity.Certificates(), time.Now())...)
 	if n := s.xds.UndecryptableSecrets(); n > 0 {
 		out = append(out, diagnosis.Finding{Code: diagnosis.SecretsUnreadable, Cause: fmt.Sprintf(lacksKey, n)})
 	}

@@ -108,9 +108,11 @@ groups:
           description: A rolling upgrade has stalled.
           runbook_url: https://github.com/org/envoy-control-plane/blob/main/deploy/runbooks/UpdateStuck.md
       - alert: CertificateExpires
-        # cert-manager renews when a third of the lifetime remains: ten days with the chart's
-        # defaults.
-        expr: ecp_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        # A week is left, or a fifth of the lifetime if that is shorter. cert-manager and ACME
+        # clients renew when a third remains.
+        expr: |
+          ecp_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+          unless ecp_certificate_expiry_timestamp_seconds - time() > ecp_certificate_lifetime_seconds / 5
         for: 10m
         labels: {severity: warning}
         annotations:

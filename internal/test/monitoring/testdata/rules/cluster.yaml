@@ -474,6 +474,30 @@ tests:
       - expr: count by (alertname) (ALERTS{alertname="CertificateExpires", alertstate="firing"})
         eval_time: 12m
         exp_samples: []
+  - name: "CertificateExpires fires: one of six days is left"
+    interval: 1m
+    input_series:
+      - series: 'ecp_certificate_expiry_timestamp_seconds{job="envoy-control-plane", instance="a", use="http"}'
+        values: '86400x60'
+      - series: 'ecp_certificate_lifetime_seconds{job="envoy-control-plane", instance="a", use="http"}'
+        values: '518400x60'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname="CertificateExpires", alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - labels: '{alertname="CertificateExpires"}'
+            value: 1
+  - name: "CertificateExpires stays silent: two of six days are left"
+    interval: 1m
+    input_series:
+      - series: 'ecp_certificate_expiry_timestamp_seconds{job="envoy-control-plane", instance="a", use="http"}'
+        values: '172800x60'
+      - series: 'ecp_certificate_lifetime_seconds{job="envoy-control-plane", instance="a", use="http"}'
+        values: '518400x60'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname="CertificateExpires", alertstate="firing"})
+        eval_time: 12m
+        exp_samples: []
   - name: "KeyRotationUnfinished fires"
     interval: 4m
     input_series:
