@@ -44,19 +44,19 @@ func TestOwnAddressDuringDNSOutage(t *testing.T) {
 		cluster      string
 		outage       time.Duration
 		dropsQueries bool
-		byDefault    bool
+		turnedOff    bool
 		record, want string
 	}{
 		"failing name server": {cluster: "c", outage: time.Hour, record: local, want: bind},
 		"silent name server":  {cluster: "c", outage: time.Hour, dropsQueries: true, record: local, want: bind},
 		"short outage":        {cluster: "c", outage: 5 * time.Second, record: local, want: local},
 		"behind NAT":          {cluster: "c", record: foreign, want: foreign},
-		"by default":          {cluster: "c", byDefault: true, outage: time.Minute, record: local, want: local},
+		"turned off":          {cluster: "c", turnedOff: true, outage: time.Minute, record: local, want: local},
 		"new node":            {outage: time.Minute, record: local, want: local},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			g := New(Config{
-				Bind: bind, Advertise: "node.test", StartWithoutDNS: !c.byDefault, Log: slog.New(slog.DiscardHandler),
+				Bind: bind, Advertise: "node.test", StartWithoutDNS: !c.turnedOff, Log: slog.New(slog.DiscardHandler),
 				Meta: func() *clusterpb.Meta { return &clusterpb.Meta{ClusterId: c.cluster} },
 			})
 			began := time.Now()

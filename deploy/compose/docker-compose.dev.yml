@@ -30,6 +30,8 @@ x-node-environment: &node-environment
   DATABASE_URL: postgres://envoy_user:dev_password@postgres:5432/envoy_control?sslmode=disable
   LOG_LEVEL: info
   LOG_FORMAT: text
+  PEER_TLS: "off"
+  XDS_TLS: "off"
   JOIN: api-1,api-2,api-3
   BOOTSTRAP_EXPECT: "3"
   INITIAL_MEMBERS: api-1,api-2,api-3

@@ -95,6 +95,7 @@ func TestNodesWhoseNamesResolveToLoopback(t *testing.T) {
 		out, err := admin.run("ecpctl cluster -o json")
 		return errors.Join(err, healthyVoters(out, 3))
 	})
+	admin.await("ecpctl status | grep '^note *UnsafeSetting *cp-2'", "8080 (REST API, --insecure), 7000 (Raft, --peer-tls off), 18000 (xDS")
 	for _, h := range hosts {
 		admin.await(fmt.Sprintf(`echo '{"name": "%s", "http": {"url": "http://%s:9090"}, "services": {"%[1]s": {}}}' | `+
 			"ecpctl sources apply -f - 2>&1; ecpctl sources %[1]s 2>&1 || true", h.name, h.ip), h.ip+":9090 are not allowed")

@@ -105,6 +105,7 @@ func (r *reader) placeholders() *strings.Replacer {
 		"sites export ", "sites export --fleet edge ", "-f sites.yaml", "-f sites.yaml --fleet edge",
 		"sources NAME", "sources consul-eu", "sources release NAME", "sources release consul-eu",
 		"serve ...", "serve --bind 127.0.0.1",
+		"/run/secrets/gossip", "gossip",
 		"/run/secrets/jwt", "jwt", "/etc/ecp/jwt", "jwt", "JWT_SECRET=...", "JWT_SECRET=$JWT_SECRET",
 		"import /etc/envoy", "import envoy.yaml", "/var/lib/ecp", "node-0", "--data-dir D", "--data-dir node-0", "--data-dir A", "--data-dir node-0", "--data-dir B", "--data-dir node-1",
 		"/tmp/other", "other",
@@ -261,7 +262,7 @@ echo 'steps: [{proxies: 1}, {percent: 100}]' > strategy.yaml
 echo abc | tee app.key > cloudflare.token
 echo 'static_resources: {clusters: [{name: old}]}' > envoy.yaml
 echo 'key "acme" { algorithm hmac-sha256; secret "c2VjcmV0"; };' | tee acme.key > password
-(umask 077; echo "$JWT_SECRET" | tee jwt > jwt-secret)
+(umask 077; echo "$JWT_SECRET" | tee jwt > jwt-secret; head -c 32 /dev/urandom | base64 > gossip)
 envoy-control-plane ca issue --dir pki --fleet edge --proxy edge-7 --out edge-7
 JWT_SECRET= ecpctl token create --subject ci --role viewer
 for fleet in staging edge staging edge; do ecpctl secrets put edge-tls --cert edge.pem --key edge-key.pem --fleets $fleet; done
@@ -564,14 +565,23 @@ func (r *reader) tryOnAnotherHost(p printed, text string) {
 		r.t.Fatal(err)
 	}
 	defer host.Close()
-	works := func(string) error { return host.Do(r.shell("curl http://127.0.0.1:8080/health").Run) }
+	probe := "curl http://127.0.0.1:8080/health"
+	if strings.Contains(text, "--pki-dir pki") {
+		probe = "curl --cacert pki/nodes.crt https://127.0.0.1:8080/health"
+	}
+	works := func(string) error { return host.Do(r.shell(probe).Run) }
 	if strings.HasPrefix(text, "envoy-control-plane dev") {
 		works = says("Ctrl-C stops")
 	}
 	r.interrupt(p, text, func(cmd *exec.Cmd) error {
 		// The host has its own data. A .dev in the reader's directory would also hide a missing --pki.
 		cmd.Dir = r.t.TempDir()
-		return errors.Join(os.Symlink(filepath.Join(r.dir, "jwt"), filepath.Join(cmd.Dir, "jwt")), host.Do(cmd.Start))
+		for _, name := range []string{"jwt", "gossip", "pki"} {
+			if err := os.Symlink(filepath.Join(r.dir, name), filepath.Join(cmd.Dir, name)); err != nil {
+				return err
+			}
+		}
+		return host.Do(cmd.Start)
 	}, works)
 }
 

@@ -41,7 +41,11 @@ func TestReleasedGuides(t *testing.T) {
 	}
 	r := newReader(t, programs)
 	r.followRegistries()
-	r.tryAll(inManual(t, source))
+	all := inManual(t, source)
+	for i := range all { // the changelog's upgrade step for nodes without TLS
+		all[i].text = strings.Replace(all[i].text, "serve --node-id ", "serve --peer-tls off --xds-tls off --node-id ", 1)
+	}
+	r.tryAll(all)
 }
 
 // TestUpdateBegins runs the first steps of an upgrade with today's ecpctl, while the nodes still run

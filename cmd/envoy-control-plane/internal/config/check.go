@@ -134,6 +134,7 @@ func (c *Config) checkReach() []error {
 		wrong = append(wrong, fmt.Errorf("--bind: %s is reachable from other hosts, but authentication is off; "+
 			"set JWT_SECRET, --jwt-secret-file or --jwks-url to turn it on, or use --insecure", c.Bind))
 	}
+	wrong = append(wrong, c.checkTLSChosen()...)
 	if c.SecretsKeyFile != "" && c.Identity.Proxies == nil && !c.InsecureXDS {
 		wrong = append(wrong, fmt.Errorf("--secrets-key-file: the bind address %s is reachable from other hosts, and anyone who "+
 			"can reach port %d can read the proxies' secrets; set --xds-tls, or --insecure-xds if only proxies can "+
@@ -202,7 +203,7 @@ func (c *Config) checkPorts() []error {
 	return wrong
 }
 
-// CheckValues validates settings as serve would, apart from requiring authentication.
+// CheckValues validates settings as serve would, apart from requiring authentication and TLS modes.
 func CheckValues(values map[string]string) error {
 	c := &Config{}
 	flags := ServeFlags(c)

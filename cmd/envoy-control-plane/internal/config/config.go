@@ -266,7 +266,8 @@ func (c *Config) Register(flags *pflag.FlagSet) {
 		"authentication is on")
 	flags.StringSliceVar(&c.trustedProxies, "trusted-proxies", nil, "addresses or CIDRs of the reverse proxies in front of the REST API; X-Forwarded-For is trusted only from these (default: none)")
 	flags.StringVar(&c.GrafanaURL, "grafana-url", "", "URL of the Grafana instance with the cluster's dashboards, for links in the console (default: none)")
-	flags.BoolVar(&c.insecure, "insecure", false, "allow listening on a non-loopback address without authentication")
+	flags.BoolVar(&c.insecure, "insecure", false, "allow listening on a non-loopback address without "+
+		"authentication, and without setting --peer-tls and --xds-tls")
 	flags.BoolVar(&c.InsecureXDS, "insecure-xds", false, "send secrets to proxies that have no client "+
 		"certificate, even on a non-loopback address; anyone who can reach --xds-port can then read private keys")
 	flags.IntVar(&c.stateBudget, "state-budget", fsm.DefaultBudget>>20, "memory quota for the configuration of all "+
@@ -294,8 +295,8 @@ func (c *Config) Register(flags *pflag.FlagSet) {
 
 // registerAddresses adds the flags that say how the node is reached.
 func (c *Config) registerAddresses(flags *pflag.FlagSet) {
-	flags.BoolVar(&c.StartWithoutDNS, "start-without-dns", false, "let a cluster member start and serve proxies "+
-		"if its advertised name has not resolved after 12 seconds")
+	flags.BoolVar(&c.StartWithoutDNS, "start-without-dns", true, "let a cluster member start and serve proxies "+
+		"if its advertised name has not resolved after 12 seconds; a new node always waits")
 	flags.StringVar(&c.Advertise, "advertise", "", "DNS name or IP address that other nodes use to reach this "+
 		"node (default: --bind if it is a specific address, otherwise the host name)")
 	flags.IntVar(&c.HTTPPort, "http-port", 8080, "port of the REST API")

@@ -121,6 +121,16 @@ func TestInitialMembersVote(t *testing.T) {
 	}
 }
 
+func TestMembersStartWithoutDNSByDefault(t *testing.T) {
+	for value, want := range map[string]bool{"": true, "false": false} {
+		c, err := parse(t, map[string]string{"START_WITHOUT_DNS": value}, "--bind", "127.0.0.1")
+		noError(t, err)
+		if got := ClusterConfig(c).StartWithoutDNS; got != want {
+			t.Errorf("START_WITHOUT_DNS=%s: got %t", value, got)
+		}
+	}
+}
+
 func TestEveryMistakeIsNamed(t *testing.T) {
 	env := map[string]string{"SERVER_PORT": "eighty", "ARCHIVE_OVERFLOW": "drop"}
 	_, err := parse(t, env, "--node-id", "a b", "--bind", "here", "--xds-port", "70000", "--raft-port", "7946",
@@ -156,7 +166,8 @@ func TestNoAuthenticationBeyondLoopbackIsRefused(t *testing.T) {
 		}
 	}
 	strong, other := strings.Repeat("s", 32), strings.Repeat("t", 32)
-	if c, err := parse(t, map[string]string{"JWT_SECRET": strong}); err != nil || string(c.Identity.JWTSecrets[0]) != strong {
+	plaintext := map[string]string{"JWT_SECRET": strong, "PEER_TLS": "off", "XDS_TLS": "off"}
+	if c, err := parse(t, plaintext); err != nil || string(c.Identity.JWTSecrets[0]) != strong {
 		t.Errorf("got %v", err)
 	}
 	secret := filepath.Join(t.TempDir(), "secret")
@@ -164,7 +175,7 @@ func TestNoAuthenticationBeyondLoopbackIsRefused(t *testing.T) {
 		if err := os.WriteFile(secret, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if c, err := parse(t, nil, "--jwt-secret-file", secret); (err == nil) != (secrets > 0) || err == nil && len(c.Identity.JWTSecrets) != secrets {
+		if c, err := parse(t, plaintext, "--jwt-secret-file", secret); (err == nil) != (secrets > 0) || err == nil && len(c.Identity.JWTSecrets) != secrets {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
@@ -238,7 +249,7 @@ func TestSecretsBeyondLoopback(t *testing.T) {
 	if err := os.WriteFile(file, []byte(base64.StdEncoding.EncodeToString(make([]byte, 32))), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	env := map[string]string{"SECRETS_KEY_FILE": file, "JWT_SECRET": strings.Repeat("s", 32)}
+	env := map[string]string{"SECRETS_KEY_FILE": file, "JWT_SECRET": strings.Repeat("s", 32), "PEER_TLS": "off", "XDS_TLS": "off"}
 	if _, err := parse(t, env); err == nil || !strings.Contains(err.Error(), "--insecure-xds") {
 		t.Errorf("got %v", err)
 	}

@@ -29,6 +29,9 @@ const (
 	TLSOnly   = "only"
 )
 
+// tlsDefault ends the help of --peer-tls and --xds-tls.
+const tlsDefault = " (default: off on loopback or with --insecure, otherwise required)"
+
 // Identity is how nodes, proxies and users prove who they are.
 type Identity struct {
 	TrustDomain                string
@@ -74,14 +77,17 @@ func (i *Identity) register(flags *pflag.FlagSet) {
 		"self-issued certificate, such as those of the REST API; unlike --public-host, they are not used in join tokens")
 	flags.StringVar(&i.PeerTLS, "peer-tls", tlsOff, "mTLS between nodes: off (plaintext only), accept (connect in "+
 		"plaintext, accept both), dial (connect with TLS, accept both) or only (TLS only). To switch a running cluster, go through "+
-		"these modes in order, with one rolling restart for each")
+		"these modes in order, with one rolling restart for each"+tlsDefault)
 	flags.StringVar(&i.PeerCert, "peer-cert", "", "certificate of this node, with the URI SAN spiffe://TRUST-DOMAIN/node/NODE-ID (default: none)")
 	flags.StringVar(&i.peerKey, "peer-key", "", "private key of --peer-cert")
 	flags.StringVar(&i.PeerCA, "peer-ca", "", "CA bundle for verifying node certificates (default: nodes.crt in --pki-dir)")
 	flags.StringVar(&i.GossipKeyFile, "gossip-key-file", "", "file with the keys that encrypt gossip, one per "+
 		"line, each 32 random bytes in base64; the first key encrypts, all keys decrypt (default: gossip is not "+
 		"encrypted)")
-	flags.StringVar(&i.xdsTLS, "xds-tls", tlsOff, "mTLS on --xds-port: off (plaintext only), accept (both TLS and plaintext) or only (TLS only)")
+	flags.StringVar(&i.xdsTLS, "xds-tls", tlsOff, "mTLS on --xds-port: off (plaintext only), accept (both TLS and "+
+		"plaintext) or only (TLS only)"+tlsDefault)
+	flags.Lookup("peer-tls").DefValue = "" // see tlsDefault
+	flags.Lookup("xds-tls").DefValue = ""
 	flags.StringVar(&i.XDSCert, "xds-cert", "", "server certificate presented to proxies (default: --peer-cert)")
 	flags.StringVar(&i.xdsKey, "xds-key", "", "private key of --xds-cert (default: --peer-key)")
 	flags.StringVar(&i.xdsClientCA, "xds-client-ca", "", "CA bundle for verifying proxy certificates, whose URI "+

@@ -94,6 +94,9 @@ func (s *server) run(ctx context.Context) error {
 	if !s.cfg.Identity.Authenticates() {
 		s.log.Warn("authentication is off: every client is an administrator")
 	}
+	if open := s.cfg.OpenPorts(); open != "" {
+		s.log.Warn("only a firewall protects this node", "reason", open)
+	}
 	for _, weak := range s.cfg.Identity.Weak {
 		s.log.Warn("insecure setting: the node would refuse to start if --bind were not a loopback address", "reason", weak)
 	}
