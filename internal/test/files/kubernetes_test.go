@@ -93,11 +93,13 @@ func TestKubernetesNodesFitTheBinary(t *testing.T) {
 
 func TestKubernetesSecretOfTheExample(t *testing.T) {
 	secret := only[corev1.Secret](t, decode(t, files(t, "k8s/example")["secret.yaml"]), "Secret/envoy-control-secrets")
-	_, c := nodes(t, render(t, "helm/plain.yaml"))
+	all := render(t, "helm/plain.yaml")
+	set, c := nodes(t, all)
 	if !slices.ContainsFunc(c.EnvFrom, func(e corev1.EnvFromSource) bool { return e.SecretRef != nil && e.SecretRef.Name == secret.Name }) {
 		t.Errorf("the nodes do not use the secret %s: %+v", secret.Name, c.EnvFrom)
 	}
-	checkNode(t, c.Args, with(secret.StringData, map[string]string{"JWT_SECRET": strings.Repeat("s", 64)}))
+	env := with(podEnvironment(t, all, podName(set, 0)), secret.StringData)
+	checkNode(t, c.Args, with(env, map[string]string{"JWT_SECRET": strings.Repeat("s", 64)}))
 }
 
 // TestKubernetesOrdinalsDecideWhoVotes: exactly the first pods are the initial
