@@ -135,7 +135,7 @@ func (s *auditSpool) save(position int, entries []wire.AuditEntry) error {
 		if err != nil {
 			return err
 		}
-		if err := os.MkdirAll(s.dir, 0o700); err != nil {
+		if err := s.makeDirectory(); err != nil {
 			return err
 		}
 		// A retry uses the same name, because a failed write may have left the file.
@@ -147,6 +147,17 @@ func (s *auditSpool) save(position int, entries []wire.AuditEntry) error {
 		s.lastNumber++
 		s.saved = position
 		s.files = append(s.files, spoolFile{path: path, end: position})
+	}
+	return nil
+}
+
+// makeDirectory creates the spool's directory and its parent. MkdirAll would also bring back a data
+// directory that was moved away.
+func (s *auditSpool) makeDirectory() error {
+	for _, dir := range []string{filepath.Dir(s.dir), s.dir} {
+		if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
 	}
 	return nil
 }

@@ -77,3 +77,22 @@ func TestSpoolCatchesUpAfterADiskFailure(t *testing.T) {
 		t.Errorf("a restart finds %d entries, want those from 1100 on", len(entries))
 	}
 }
+
+// An operator who moves the data directory back must not find another one in its place.
+func TestSpoolDoesNotRecreateTheDataDirectory(t *testing.T) {
+	t.Parallel()
+	data := filepath.Join(t.TempDir(), "data")
+	s := loadSpool(filepath.Join(data, "audit", actionsTable))
+	s.queue.add(wire.AuditEntry{What: "getSnapshot"})
+	s.update()
+	if _, err := os.Stat(data); err == nil {
+		t.Fatal("the data directory exists again")
+	}
+	if err := os.Mkdir(data, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	s.update()
+	if n := loadSpool(s.dir).queue.len(); n != 1 {
+		t.Errorf("a restart finds %d entries", n)
+	}
+}
