@@ -2,9 +2,12 @@ package archive
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/org/envoy-control-plane/internal/ddl"
 )
 
 // limitMetricsEvery is how often the size of the stored proxy metrics is checked.
@@ -27,6 +30,9 @@ func (s *session) limitMetrics(ctx context.Context) {
 		emptied, err = pgx.CollectRows(rows, pgx.RowTo[string])
 		return err
 	})
+	if ddl.RefusedWith(err, "42883") { // undefined_function
+		err = fmt.Errorf("proxy metrics have no size limit; run envoy-control-plane migrate as the schema's owner: %w", err)
+	}
 	if err != nil {
 		s.noteError(err)
 		s.log.Error("archive: cannot limit the size of proxy metrics", "error", err)

@@ -128,7 +128,7 @@ func (s *session) start(ctx context.Context, st *fsm.State) error {
 	migrating, cancel := context.WithTimeout(ctx, maxMigration)
 	defer cancel()
 	n, err := migrations.Apply(migrating, s.conn)
-	if err != nil {
+	if err != nil && !errors.Is(err, migrations.ErrOptional) { // limitMetrics reports that one
 		return err
 	}
 	if n > 0 {

@@ -19,6 +19,12 @@ import (
 //go:embed *.sql
 var files embed.FS
 
+// optionalVersion only adds the size limit of proxy metrics, so the archive works without it.
+const optionalVersion = 12
+
+// ErrOptional marks a lack of permission for the last migration, if the archive works without it.
+var ErrOptional = errors.New("only an optional migration is missing")
+
 // Migration is one numbered step of the schema.
 type Migration struct {
 	Version int
@@ -107,8 +113,8 @@ func Apply(ctx context.Context, conn *pgx.Conn) (int, error) {
 
 func apply(ctx context.Context, conn *pgx.Conn, all []Migration) (applied int, err error) {
 	done, err := checksums(ctx, conn)
+	var next *Migration
 	for err == nil {
-		var next *Migration
 		if next, err = missing(all, done); next == nil || err != nil {
 			break
 		}
@@ -124,6 +130,9 @@ func apply(ctx context.Context, conn *pgx.Conn, all []Migration) (applied int, e
 	if ddl.RefusedWith(err, "42501") { // insufficient_privilege
 		err = fmt.Errorf("the database user lacks permission to change the schema; "+
 			"run envoy-control-plane migrate as the schema's owner: %w", err)
+		if next != nil && next.Version == optionalVersion && len(all) == optionalVersion {
+			err = fmt.Errorf("%w: %w", ErrOptional, err)
+		}
 	}
 	if err != nil {
 		return applied, fmt.Errorf("migrate: %w", err)

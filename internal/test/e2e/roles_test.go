@@ -220,8 +220,7 @@ func (c *cluster) reported(url, sql string) {
 func TestWriterMayNotMigrate(t *testing.T) {
 	t.Parallel()
 	r := newRoles(t)
-	const newest = ` WHERE version = (SELECT max(version) FROM schema_migrations)`
-	r.run(r.owner, `UPDATE schema_migrations SET version = version + 1000`+newest)
+	r.run(r.owner, `UPDATE schema_migrations SET version = 1011 WHERE version = 11`)
 	c := startCluster(t, 1, r.writer)
 	to, err := client.New(client.Options{Servers: c.urls})
 	if err != nil {
@@ -235,6 +234,19 @@ func TestWriterMayNotMigrate(t *testing.T) {
 		}
 		return err
 	})
-	r.run(r.owner, `UPDATE schema_migrations SET version = version - 1000`+newest)
+	r.run(r.owner, `UPDATE schema_migrations SET version = 11 WHERE version = 1011`)
 	c.archivedOnce()
+}
+
+// A forgotten migrate only disables the size limit of the metrics, and the node reports that.
+func TestWriterArchivesWithoutTheMetricsLimit(t *testing.T) {
+	t.Parallel()
+	r := newRoles(t)
+	r.run(r.owner, `DROP FUNCTION proxy_metrics_limit_size; DELETE FROM schema_migrations WHERE version = 12`)
+	c := startCluster(t, 1, r.writer)
+	c.ecpctl(0, "", "create", "tenant", "shop")
+	c.reported(r.reader, `SELECT count(*) FROM fleet_events WHERE tenant = 'shop'`)
+	if out := c.ecpctl(0, "", "archive", "status"); !strings.Contains(out, "run envoy-control-plane migrate") {
+		t.Errorf("the status does not mention the migration:\n%s", out)
+	}
 }
