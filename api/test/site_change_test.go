@@ -202,6 +202,9 @@ func TestSiteCredentials(t *testing.T) {
 	r.patchSite("?probe=refuse", `{"oidc_allow":["*"]}`).is(200)
 	r.patchSite("", `{"oidc_allow":["sub=bob"]}`).is(200)
 	r.putSites("?probe=refuse", string(set)).is(200)
+	r.patchSite("", `{"oidc_allow":["sub=bob"]}`).is(200)
+	r.patchSite("?dry_run=true", `{"oidc_allow":null}`).is(200)
+	r.patchSite("?dry_run=true", `{"oidc_issuer":null}`).is(200)
 	r.patchSite("", `{"oidc_allow":["sub=ann"]}`).hasSpec(
 		`{"service":"web","tls":{"mode":"none"},"http_port":80,"oidc_issuer":"https://id.test","oidc_client_id":"app","oidc_allow":["sub=ann"]}`)
 	var snapshot strings.Builder

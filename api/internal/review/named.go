@@ -29,14 +29,17 @@ type Named struct {
 	OnlyDeletes bool
 }
 
+// claimCheck has the protections that oidc_allow adds: it verifies the ID token, and then its claims.
+const claimCheck = impact.JWT | impact.TokenRules
+
 // A patch that resets one of these fields names the removal of some protections.
 var protectionFields = map[string]impact.ProtectionKind{
 	"basic_auth":         impact.BasicAuth,
 	"basic_auth_user":    impact.BasicAuth,
-	"oidc_issuer":        impact.OIDC | impact.TokenRules,
-	"oidc_client_id":     impact.OIDC | impact.TokenRules,
-	"oidc_client_secret": impact.OIDC | impact.TokenRules,
-	"oidc_allow":         impact.TokenRules,
+	"oidc_issuer":        impact.OIDC | claimCheck,
+	"oidc_client_id":     impact.OIDC | claimCheck,
+	"oidc_client_secret": impact.OIDC | claimCheck,
+	"oidc_allow":         claimCheck,
 	"forward_auth":       impact.AuthorizationServer,
 	"auth_url":           impact.AuthorizationServer,
 	"allow":              impact.AllowList,
@@ -106,7 +109,7 @@ func namedByPatch(patch *wire.SitePatch, rule string) (kinds impact.ProtectionKi
 		}
 	}
 	if site.AllowsEveryAccount(patch.OIDCAllow) {
-		kinds |= impact.TokenRules | impact.Block
+		kinds |= claimCheck | impact.Block
 	}
 	covers := func(item string) bool { return strings.HasPrefix(rule, strings.TrimPrefix(item, site.AddItem)) }
 	if slices.ContainsFunc(patch.Public, covers) {
