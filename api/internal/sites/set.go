@@ -76,9 +76,6 @@ func (s *Service) changeSites(c *rest.Call, dry bool) (*rest.Response, error) {
 			return nil, err
 		}
 	}
-	for _, entry := range in.Sites {
-		ch.Named.Listed = append(ch.Named.Listed, site.SecurityPolicyID(entry.Host))
-	}
 	ch.Create = x.bundle.Create
 	ch.Prepare, ch.Verify = x.prepare, x.checkTakeover
 	x.bundle.Change = ch
@@ -236,6 +233,9 @@ func (x *siteSet) prepare(st *fsm.State) error {
 	x.plan, x.planned = plan, rev
 	ch := x.bundle.Change
 	ch.Named = review.Named{Sites: map[string]*wire.SitePatch{}}
+	for _, entry := range x.Sites.Sites { // the plan omits the unchanged ones
+		ch.Named.Listed = append(ch.Named.Listed, site.SecurityPolicyID(entry.Host))
+	}
 	for _, m := range plan.Members {
 		if x.changes[m.Host] == nil {
 			x.changes[m.Host] = &siteChange{Change: m.Change, siteWrite: x.siteWrite}
