@@ -21,6 +21,9 @@ func (i *Importer) prepareSiteCheck(fleet []message) []message {
 	})
 	logged := false
 	for _, m := range fleet {
+		if strings.HasPrefix(nameOf(m.body), xdscluster.GeneratedPrefix) {
+			continue // the nodes have prepared it, and accept only an exact copy
+		}
 		nameRoutes(m.body)
 		if addRequestLog(m.body) {
 			logged = true

@@ -6,6 +6,10 @@ package xdscluster
 // it cannot change.
 const Name = "envoy_control_plane"
 
+// GeneratedPrefix starts the names of the resources that nodes generate from documents. It repeats the
+// constant of fsm, which clients do not link.
+const GeneratedPrefix = "gateway/"
+
 // RequestLog and RawRequestLog name the ECDS resources that make a proxy send its failed and slow
 // requests to the nodes. Generated listeners use the first, and raw listeners the second. A node
 // serves an empty filter under these names to the proxies that must not report.

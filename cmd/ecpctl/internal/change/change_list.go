@@ -8,10 +8,8 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
-
-// GeneratedPrefix starts the names of the resources that nodes generate from documents.
-const GeneratedPrefix = "gateway/"
 
 // maxListed is the number of changes that are printed in a list.
 const maxListed = 100
@@ -29,7 +27,7 @@ type List struct {
 func NewList(documents, resources []wire.Change) List {
 	l := List{Direct: slices.Clone(documents)}
 	for _, ch := range resources {
-		if len(documents) > 0 && strings.HasPrefix(ch.Name, GeneratedPrefix) {
+		if len(documents) > 0 && strings.HasPrefix(ch.Name, xdscluster.GeneratedPrefix) {
 			l.Generated = append(l.Generated, ch)
 		} else {
 			l.Direct = append(l.Direct, ch)

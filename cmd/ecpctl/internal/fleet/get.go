@@ -10,8 +10,8 @@ import (
 
 	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/change"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 
 // TenantsCommand returns the command "ecpctl tenants".
@@ -195,7 +195,7 @@ generated from the fleet's documents; see "ecpctl get documents".`,
 
 // noteDocuments points out that an export of a fleet's resources lacks its documents, if it has any.
 func noteDocuments(ctx context.Context, env *cli.Env, c *client.Client, fleet string, revision uint64, all []wire.Resource) {
-	if !slices.ContainsFunc(all, func(r wire.Resource) bool { return strings.HasPrefix(r.Name, change.GeneratedPrefix) }) {
+	if !slices.ContainsFunc(all, func(r wire.Resource) bool { return strings.HasPrefix(r.Name, xdscluster.GeneratedPrefix) }) {
 		return
 	}
 	for _, err := range c.Documents(ctx, fleet, revision) {

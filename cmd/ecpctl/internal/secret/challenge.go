@@ -20,6 +20,7 @@ import (
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/cmd/internal/manifest"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
+	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 )
 
 // challengePort is the port to which CAs send HTTP-01 challenges.
@@ -316,7 +317,7 @@ func (r *fleetRoutes) read(ctx context.Context, c *client.Client, fleet string, 
 			if err := numbers.Decode(&doc.message); err != nil {
 				return fmt.Errorf("%s: %w", doc.origin, err)
 			}
-			if r.hasDocuments && strings.HasPrefix(x.Name, change.GeneratedPrefix) {
+			if r.hasDocuments && strings.HasPrefix(x.Name, xdscluster.GeneratedPrefix) {
 				r.readGenerated(doc.message)
 				continue
 			}
