@@ -322,6 +322,7 @@ func TestProbeHidesNoRejection(t *testing.T) {
 		e.rejects = func(name string) bool { return name == "bad" }
 		p.replace(staticCluster(t, "a", 2), listener(t, "l", 80))
 		first := e.next()
+		p.advance() // with several unfinished revisions, a rollback needs the leader
 		bad := p.replace(staticCluster(t, "a", 2), staticCluster(t, "bad", 1), listener(t, "l", 80))
 		s := send(t.Context(), p.sender, oneRequest())
 		time.Sleep(time.Second)
@@ -489,6 +490,7 @@ func TestProbeNamesAreNotRefused(t *testing.T) {
 		if got := p.configOf(fsm.TypeCluster); !strings.HasPrefix(got, "ecp_probe SYNCED") {
 			t.Errorf("clusters: %s", got)
 		}
+		p.advance() // with several unfinished revisions, a rollback needs the leader
 		e.rejects = probename.Is[string]
 		bad := p.replace(staticCluster(t, probename.Prefix, 1), listener(t, "l", 80))
 		e.work(time.Second)

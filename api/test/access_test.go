@@ -77,7 +77,7 @@ func TestFleetBound(t *testing.T) {
 
 func TestFleetOperatorGetsOnlyListedSecrets(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, withSecret)
+	r := newRig(t, withSecret, withEnvoy, withSealer)
 	root := []string{"Authorization", mint(t, "root", "", "admin")}
 	ann := []string{"Authorization", mint(t, "ann", "default", "operator", func(c *api.Claims) { c.Fleet = "edge" })}
 	certificate := tlsSecret(selfSigned(t, x509.Certificate{DNSNames: []string{"shop.test"}}))
@@ -91,7 +91,7 @@ func TestFleetOperatorGetsOnlyListedSecrets(t *testing.T) {
 
 	expose("shop.test", "shared", "?dry_run=true", ann).refused(wire.CodeForbidden)
 	expose("shop.test", "shared", "?force=true", ann).refused(wire.CodeForbidden)
-	expose("shop.test", "listed", "", ann).is(201)
+	expose("shop.test", "listed", "", ann).is(200)
 
 	early := `{"@type":"type.googleapis.com/envoy.config.cluster.v3.Cluster","name":"early","transport_socket":{"name":"tls","typed_config":{` +
 		`"@type":"type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext","common_tls_context":{` +

@@ -206,6 +206,7 @@ func TestProblemsOfUpgrade(t *testing.T) {
 	const unserved = "note NoProxies edge"
 	r := newRigOn(t, newNode(newLedgerAt(fsm.LevelCanaries-1)), withEnvoy, withEnrolment, new(diagnosed).install).withFleet()
 	r.storeOlderFleet(withDocuments("", gatewayWith(plainListener), httpRoute("shop", toWeb)))
+	r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: fsm.FloorLevel}}})
 	contains(t, r.get(problemsPath).lists("warning UpgradeUnfinished cluster", "note FeatureNotEnabled edge", unserved), "prevents a downgrade")
 	r.post("/api/v1/cluster/finalize", "").is(200)
 	r.storeOlderTranslation()

@@ -57,7 +57,7 @@ func TestPutResetsTheHistoryLimitAndTheStrategy(t *testing.T) {
 	r := newRig(t)
 	r.put(fleetPath, `{"settings":{"revision_history_limit":7,"strategy":"canary","probe":"off"}}`).is(201)
 	want := wire.FleetSettings{SiteCheck: wire.SiteCheckRollback, Probe: wire.ProbeOff}
-	if got := decoded[wire.FleetWritten](r.put(fleetPath, ""), 200).Settings; got != want {
+	if got := decoded[wire.FleetWritten](r.put(fleetPath, `{"settings":{}}`), 200).Settings; got != want {
 		t.Errorf("the PUT returned %+v, want %+v", got, want)
 	}
 	if got := decoded[wire.Fleet](r.get(fleetPath), 200).Settings; got != want {

@@ -37,7 +37,7 @@ func TestAbortIsPreviewedBelowTheFloor(t *testing.T) {
 	}
 	dry := decoded[wire.Changed](r.post(rolloutPath+"/abort?dry_run=true", ""), 200)
 	r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: fsm.FloorLevel}}})
-	written := decoded[wire.Changed](r.post(rolloutPath+"/abort", ""), 201)
+	written := decoded[wire.Changed](r.post(rolloutPath+"/abort", ""), 200)
 	sameRevisions := dry.Restored == written.Restored && slices.Equal(dry.Reverted, written.Reverted)
 	if !sameRevisions || dry.Restored == 0 || len(dry.Changed) != 1 {
 		t.Errorf("the dry run gives %+v, and the write %+v", dry, written)

@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"crypto/sha256"
+	"crypto/x509"
 	"fmt"
 	"slices"
 	"strings"
@@ -219,7 +220,8 @@ func TestWhoSeesThePast(t *testing.T) {
 	ann := []string{"Authorization", mint(t, "ann", "default", "operator", func(c *api.Claims) { c.Fleet = "edge" })}
 	listener := `{"@type":"type.googleapis.com/envoy.config.cluster.v3.Cluster","name":"tls","transport_socket":{"name":"tls","typed_config":{
 		"@type":"type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext","common_tls_context":{
-		"validation_context_sds_secret_config":{"name":"x","sds_config":{"ads":{},"resource_api_version":"V3"}}}}}}`
+		"tls_certificate_sds_secret_configs":[{"name":"x","sds_config":{"ads":{},"resource_api_version":"V3"}}]}}}}`
+	certificateOf := func(name string) string { return tlsSecret(selfSigned(t, x509.Certificate{DNSNames: []string{name}})) }
 	for _, fleet := range []string{"edge", "mesh", "idle"} {
 		r.put("/api/v1/tenants/default/fleets/"+fleet, "", root...).is(201)
 		if fleet != "idle" {
@@ -227,21 +229,21 @@ func TestWhoSeesThePast(t *testing.T) {
 		}
 	}
 	path := secretsPath + "/x"
-	if w := decoded[wire.SecretWritten](r.put(secretsPath+"/x?fleets=edge&dry_run=true", secretOf("new"), root...), 200); w.RollbackTo != 0 ||
+	if w := decoded[wire.SecretWritten](r.put(secretsPath+"/x?fleets=edge&dry_run=true", certificateOf("new"), root...), 200); w.RollbackTo != 0 ||
 		details(w.Warnings) != "fleet mesh references the secret but is not allowed to use it" {
 		t.Errorf("never for mesh: %+v", w)
 	}
-	r.put(path+"?fleets=edge,mesh", secretOf("both"), root...).is(201)
-	if w := decoded[wire.SecretWritten](r.put(path+"?fleets=mesh", secretOf("mesh"), root...), 200); w.RollbackTo != 1 ||
+	r.put(path+"?fleets=edge,mesh", certificateOf("both"), root...).is(201)
+	if w := decoded[wire.SecretWritten](r.put(path+"?fleets=mesh", certificateOf("mesh"), root...), 200); w.RollbackTo != 1 ||
 		details(w.Warnings) != "fleet edge references the secret but is not allowed to use it: the fleet's proxies will lose the secret when they restart" {
 		t.Errorf("taken from edge: %+v", w)
 	}
 	r.get(path+"/history", ann...).refused(wire.CodeSecretNotFound)
-	w := decoded[wire.SecretWritten](r.put(path+"?fleets=edge", secretOf("edge"), root...), 200)
+	w := decoded[wire.SecretWritten](r.put(path+"?fleets=edge", certificateOf("edge"), root...), 200)
 	if !strings.Contains(details(w.Warnings), "mesh") {
 		t.Errorf("taken from mesh: %+v", w)
 	}
-	if w := decoded[wire.SecretWritten](r.put(path, secretOf("own"), ann...), 200); w.Warnings != nil || w.RollbackTo != 0 {
+	if w := decoded[wire.SecretWritten](r.put(path, certificateOf("own"), ann...), 200); w.Warnings != nil || w.RollbackTo != 0 {
 		t.Errorf("ann learns of mesh: %+v", w)
 	}
 	numbers := func(who []string) (out []uint64) {

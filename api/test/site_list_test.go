@@ -90,7 +90,7 @@ func TestSiteList(t *testing.T) {
 		}
 	}
 
-	r.delete("/api/v1/tenants/default/endpoints/web?force=true").is(200)
+	r.delete(webEndpointsPath + "?force=true").is(200) // leaves an empty list
 	shop := decoded[wire.Site](r.get(fleetPath+"/sites/shop.test?window=1m"), 200)
 	if x := shop.Traffic; x.Requests != 60 || x.RequestsPerSecond != 1 || *x.ErrorPercent != 10 || *x.P99Ms > 5 ||
 		!strings.Contains(x.Partial, "missing nodes") || len(shop.Missing) != 1 {
@@ -106,7 +106,7 @@ func TestSiteList(t *testing.T) {
 	}
 
 	// Endpoints change without a revision.
-	r.putWebEndpoint()
+	r.put(webEndpointsPath, webEndpoint).is(200)
 	after := decoded[wire.Site](r.get(fleetPath+"/sites/shop.test"), 200)
 	if shop.Backends[0].Problem == "" || !slices.Equal(after.Backends[0].Endpoints, []string{"10.0.0.5:80"}) {
 		t.Errorf("backends: %+v, then %+v", shop.Backends, after.Backends)
@@ -116,9 +116,11 @@ func TestSiteList(t *testing.T) {
 	r.get(siteListPath+"?window=1h").refused(wire.CodeInvalidParameter, "query.window")
 }
 
+const webEndpoint = `{"endpoints": [{"lb_endpoints": [{"endpoint": {"address":
+	{"socket_address": {"address": "10.0.0.5", "port_value": 80}}}}]}]}`
+
 func (r *rig) putWebEndpoint() {
-	r.put("/api/v1/tenants/default/endpoints/web", `{"endpoints": [{"lb_endpoints": [{"endpoint": {"address":
-		{"socket_address": {"address": "10.0.0.5", "port_value": 80}}}}]}]}`).is(201)
+	r.put(webEndpointsPath, webEndpoint).is(201)
 }
 
 // A long list is ranked without latencies, and a second query gets those of the page.

@@ -243,7 +243,8 @@ func TestCodes(t *testing.T) {
 		if code != wire.CodeInternal && code.Status() == wire.CodeInternal.Status() {
 			t.Errorf("%s has no status", code)
 		}
-		if !regexp.MustCompile(`wire\.` + name + `\b`).MatchString(tests) {
+		isSent := code != wire.CodePauseEnded // clients may still name it
+		if isSent && !regexp.MustCompile(`wire\.`+name+`\b`).MatchString(tests) {
 			t.Errorf("no test demands %s", name)
 		}
 	}

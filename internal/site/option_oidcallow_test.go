@@ -86,7 +86,7 @@ func TestEveryAccountMustBeNamed(t *testing.T) {
 
 	f.patch(withOIDC + `,"allow":["10.0.0.0/8"]}`)
 	refuses(strings.ReplaceAll(withOIDC, "id.test", "other.test")+"}", "oidc_allow")
-	f.patch(`{"oidc_allow":["email=@a.test"]}`)
+	f.patch(withOIDC + `,"oidc_allow":["email=@a.test"]}`)
 	f.patch(`{"oidc_allow":["*"]}`)
 	f.has(securityID, "10.0.0.0/8", "!jwt", "!settings")
 	f.patch(`{}`, "allow")

@@ -114,7 +114,7 @@ func TestPathsRespectEdits(t *testing.T) {
 func TestPathRefusals(t *testing.T) {
 	f := newFleet(t)
 	f.patch(`{"public":["/oauth2"]}`)
-	f.fails(withOIDC+"}", "/oauth2/callback cannot be public")
+	f.fails(withOIDC+`,"oidc_allow":["*"]}`, "/oauth2/callback cannot be public")
 	for i := range maxPaths - 1 {
 		f.patch(fmt.Sprintf(`{"path":["+/%d=web"]}`, i))
 	}

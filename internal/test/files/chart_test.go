@@ -18,6 +18,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	"sigs.k8s.io/yaml"
+
+	"github.com/org/envoy-control-plane/internal/pki"
 )
 
 // TestChartPodsAreRestricted: every pod meets the restricted pod security
@@ -215,11 +217,15 @@ func TestChartLowersVoters(t *testing.T) {
 	}
 
 	dir := t.TempDir()
+	if err := pki.Init(dir, pki.DefaultTrustDomain); err != nil {
+		t.Fatal(err)
+	}
 	file := filepath.Join(dir, "token")
 	in := func(args []string) []string {
 		out := slices.Clone(args)
 		for i := range out {
 			out[i] = strings.ReplaceAll(out[i], "/run/token/token", file)
+			out[i] = strings.ReplaceAll(out[i], "/run/authority", dir)
 		}
 		return out
 	}

@@ -78,7 +78,7 @@ func bindingsPut(env *cli.Env) *cobra.Command {
 
 --email applies only to tokens in which the identity provider marks the address as verified. For
 other users, pass --subject with the value that "ecpctl whoami" shows them.`,
-		Example: `  ecpctl --tenant acme bindings put ann --email ann@example.com --role operator
+		Example: `  ecpctl --tenant acme bindings put acme-ann --email ann@example.com --role operator
   ecpctl bindings put on-call --group on-call --role admin --all-tenants`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(bindingNames)),
