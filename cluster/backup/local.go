@@ -67,10 +67,9 @@ func (d *localDirectory) excess(ctx context.Context, incoming int64) (int64, err
 	for _, f := range files {
 		used += f.Size
 	}
-	available := free + used
-	limit := min(total/4, available-total*freePercent/100)
+	limit := min(total/4, free+used-total*freePercent/100)
 	// If something else has filled the disk, deleting backups this small would not help.
-	limit = max(limit, available/100)
+	limit = max(limit, total/1000)
 	return used + incoming - limit, nil
 }
 

@@ -124,6 +124,19 @@ func TestFullDiskKeepsTheLastBackup(t *testing.T) {
 	})
 }
 
+// A runaway log must not erase the history for a gain that it would use up immediately.
+func TestFullDiskKeepsSmallBackups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const total = 100_000
+		d := newDisk(t, total, 0)
+		defer runs(t, newKeeper(t, d.localDirectory, d.cluster, nil))()
+		time.Sleep(150 * time.Minute)
+		d.others.Store(total - 3)
+		time.Sleep(time.Hour)
+		equal(t, "kept", madeAt(t, d.path, "c1"), []string{"00:00:00", "01:00:00", "02:00:00"})
+	})
+}
+
 func TestFollowerFreesOnlyItsOwnBackups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t, 100, 0)
