@@ -135,7 +135,8 @@ services:
     image: postgres:17-alpine
     # Nothing here would prune a WAL archive, so it would fill the disk that the nodes use too.
     command:
-      [postgres, -c, config_file=/etc/postgresql/postgresql-4gb.conf, -c, archive_mode=off,
+      [postgres, -c, config_file=/etc/postgresql/postgresql-4gb.conf,
+       -c, archive_mode=off, -c, archive_timeout=0,
        -c, ssl=on, -c, ssl_cert_file=/run/certificates/postgres.crt, -c, ssl_key_file=/run/certificates/postgres.key]
     environment:
       POSTGRES_DB: envoy_control
@@ -171,7 +172,8 @@ services:
       [env, PGSSLMODE=verify-full, PGSSLROOTCERT=/run/certificates/postgres.crt,
        /etc/postgresql/make-replica.sh, /var/lib/postgresql/data, postgres-primary, "5432", replica_1, --]
     command:
-      [postgres, -D, /var/lib/postgresql/data, -c, config_file=/etc/postgresql/postgresql-4gb.conf, -c, archive_mode=off,
+      [postgres, -D, /var/lib/postgresql/data, -c, config_file=/etc/postgresql/postgresql-4gb.conf,
+       -c, archive_mode=off, -c, archive_timeout=0,
        -c, ssl=on, -c, ssl_cert_file=/run/certificates/postgres.crt, -c, ssl_key_file=/run/certificates/postgres.key]
     environment:
       POSTGRES_USER: ${DB_USER:-ecp}

@@ -135,6 +135,10 @@ func TestProdArchivesNoWAL(t *testing.T) {
 		if command := p.Services[name].Command; !slices.Contains(command, "archive_mode=off") {
 			t.Errorf("%s archives its WAL: %v", name, command)
 		}
+		// Even without an archive, the timeout starts a 16 MiB segment, which an offline replica's slot retains.
+		if command := p.Services[name].Command; !slices.Contains(command, "archive_timeout=0") {
+			t.Errorf("%s starts a WAL segment every minute: %v", name, command)
+		}
 	}
 }
 
