@@ -1,6 +1,6 @@
 # The node image, which also contains ecpctl. Build it with:
 #   make image
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN --mount=type=cache,target=/go/pkg/mod go mod download

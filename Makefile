@@ -411,7 +411,7 @@ compose-test: ## Run the Compose files with podman and stand-in images
 bench: ## Run the Go benchmarks (BENCH=pattern)
 	$(GO) test $(FULL) -run '^$$' -bench '$(BENCH)' -benchmem ./...
 
-# Go 1.26 sometimes fails a target at the end of its time with only "context deadline exceeded" and no
+# Go sometimes fails a target at the end of its time with only "context deadline exceeded" and no
 # failing input (Go issue 75804). A count, such as FUZZTIME=10000x, has no deadline.
 .PHONY: fuzz
 fuzz: ## Run each fuzz target briefly (FUZZTIME=20s), and list those that fail

@@ -25,7 +25,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v5
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
       - uses: sigstore/cosign-installer@v3
       - uses: anchore/sbom-action/download-syft@v0

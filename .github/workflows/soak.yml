@@ -54,7 +54,7 @@ jobs:
       matrix:
         part: [soak-ingress-nginx, soak-platforms]
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged
     steps:
       - uses: actions/checkout@v4

@@ -4,7 +4,7 @@
 # still download a toolchain as a module, and verifies it against the checksum database.
 set -euo pipefail
 
-version=1.26.8
+version=1.27.5
 
 cd / # An old Go cannot parse our go.mod.
 module="golang.org/toolchain@v0.0.1-go$version.$(go env GOHOSTOS)-$(go env GOHOSTARCH)"

@@ -4,10 +4,10 @@ ACTIONLINT_VERSION       := v1.7.12
 ENVOY_GATEWAY_VERSION    := v1.10.0
 GATEWAY_API_VERSION      := v1.6.3
 GATEWAY_API_NEXT_VERSION := v1.7.1
-GOLANGCI_LINT_VERSION    := v2.15.0
-GORELEASER_VERSION       := v2.17.0
+GOLANGCI_LINT_VERSION    := v2.16.0
+GORELEASER_VERSION       := v2.20.7
 GOTESTSUM_VERSION        := v1.13.0
-GOVULNCHECK_VERSION      := v1.9.0
+GOVULNCHECK_VERSION      := v1.11.0
 HELM_VERSION             := v3.19.0
 HELM4_VERSION            := v4.2.0
 KEYCLOAK_VERSION         := 26.4.0
@@ -15,7 +15,7 @@ KEYCLOAK_SHA256          := 9fe5f9213ecf83f24b53b27409f3e0f20e10edce36aaa0828778
 KUBECTL_VALIDATE_VERSION := v0.0.4
 KUBE_ROUTER_VERSION      := v2.1.0
 KUBE_SCORE_VERSION       := v1.20.0
-NFPM_VERSION             := v2.47.0
+NFPM_VERSION             := v2.49.2
 OAPI_CODEGEN_VERSION     := v2.9.0
 OPERATOR_VERSION         := v0.90.1
 VERSITYGW_VERSION        := v1.8.0
@@ -289,7 +289,7 @@ $(DEFINITIONS):
 	    "$$gateway"/config/crd/standard/gateway.networking.k8s.io_httproutes.yaml $@.new
 	@mv $@.new $@
 
-# Extracts the directory $(2) of the module $(1). These modules require a newer Go, so the download
+# Extracts the directory $(2) of the module $(1). If a module requires a newer Go, the download
 # fails, but only after it has fetched the archive.
 define MODULE_DIRECTORY
 @mkdir -p $(@D) && cd $(@D) && work="$$(mktemp -d new.XXXXXX)" && trap 'rm -rf "$$work"' EXIT && \

@@ -7,11 +7,14 @@ runs:
     # go.mod names the oldest supported version, which lacks the security fixes.
     - uses: actions/setup-go@v5
       with:
-        go-version: 1.26.x
+        go-version: 1.27.x
         check-latest: true
     - uses: actions/setup-python@v5
       with:
-        python-version: "3.12"
+        python-version-file: .python-version
+    - uses: actions/setup-node@v4
+      with:
+        node-version: 26
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

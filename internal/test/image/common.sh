@@ -2,7 +2,7 @@
 # What image/try.sh and compose/try.sh share: an engine of their own without
 # Docker, and the image of the Dockerfile, unchanged. To be sourced; needs root.
 #
-# golang:1.26 is not pulled: a stand-in of that name is made of this machine's
+# golang:1.27 is not pulled: a stand-in of that name is made of this machine's
 # Go, modules and what is built already come from its caches.
 
 step() { printf '== %s\n' "$*"; }
@@ -68,9 +68,9 @@ network_config_dir = "$1/networks"
 TOML
 }
 
-# golang makes golang:1.26 as far as the Dockerfile needs it: a shell, Go, authorities.
+# golang makes golang:1.27 as far as the Dockerfile needs it: a shell, Go, authorities.
 golang() {
-  step "a stand-in for golang:1.26"
+  step "a stand-in for golang:1.27"
   local made at
   made="$(buildah from scratch)"
   at="$(buildah mount "$made")"
@@ -83,7 +83,7 @@ golang() {
   buildah config --env PATH=/usr/local/go/bin:/bin --env HOME=/root --env GOPATH=/go --env GOFLAGS=-buildvcs=false \
     --env GOPROXY=file:///modules --env GOSUMDB=off --env GOTOOLCHAIN=local --env GOCACHE=/cache "$made"
   buildah umount "$made" >/dev/null
-  buildah commit --quiet --rm "$made" docker.io/library/golang:1.26 >/dev/null
+  buildah commit --quiet --rm "$made" docker.io/library/golang:1.27 >/dev/null
 }
 
 # build makes the image named $1 of the sources in $2.

@@ -111,8 +111,8 @@ func parseKey(entry []byte) (key, error) {
 	case m.Type == "oct":
 		return k, fmt.Errorf("%w: it is symmetric", errUnsupported)
 	}
-	material := jwkset.JWKMarshal{KTY: jwkset.KTY(m.Type), CRV: jwkset.CRV(m.Curve), X: m.X, Y: m.Y, N: m.N, E: m.E}
-	parsed, err := jwkset.NewJWKFromMarshal(material, jwkset.JWKMarshalOptions{}, jwkset.JWKValidateOptions{})
+	material := jwkset.JWKMarshal{KTY: jwkset.Kty(m.Type), CRV: jwkset.Crv(m.Curve), X: m.X, Y: m.Y, N: m.N, E: m.E}
+	parsed, err := jwkset.NewJWKFromMarshal(material, jwkset.JWKReadOptions{})
 	if errors.Is(err, jwkset.ErrUnsupportedKey) && m.Type != "" {
 		return k, fmt.Errorf("%w: %w", errUnsupported, err)
 	}
