@@ -269,3 +269,21 @@ func TestRestoreBacksUpFirst(t *testing.T) {
 		}
 	}
 }
+
+// Clients retry some refusals, and each needless backup would push an older one out of the retention.
+func TestRefusedRestoreTakesNoBackup(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, func(_ *rig, _ *api.Config, d *api.Deps) {
+		d.BackUp = func(context.Context, *fsm.State) (string, error) {
+			t.Error("a refused restore has taken a backup")
+			return "", nil
+		}
+	})
+	backup := string(r.get(snapshotPath).raw)
+	r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_ConfigureArchive{ConfigureArchive: &fsmpb.ConfigureArchive{
+		Settings: &fsmpb.ArchiveSettings{Enabled: true, MaxOutboxBytes: 1},
+	}}})
+	r.put(snapshotPath, backup, "Content-Type", wire.MediaSnapshot).refused(wire.CodeOutboxFull)
+	r.put(readOnlyPath, `{"read_only":true}`).is(200)
+	r.put(snapshotPath, backup, "Content-Type", wire.MediaSnapshot).refused(wire.CodeReadOnly)
+}
