@@ -24,6 +24,10 @@ func TestStaleNodeIsAvoided(t *testing.T) {
 		t.Fatal(err)
 	}
 	stale := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Get("consistency") == "strong" {
+			reply(w, http.StatusServiceUnavailable, wire.Problem{Code: wire.CodeNoLeader})
+			return
+		}
 		w.Header().Set(wire.HeaderStale, "true")
 		httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
 	}))
@@ -36,7 +40,8 @@ func TestStaleNodeIsAvoided(t *testing.T) {
 	ecpctl(t, all, "", "get", "fleets", "deleted").exits(cli.ExitFailed).complains("fleet_not_found")
 	for _, servers := range []string{stale.URL, stale.URL + ",127.0.0.1:1," + stale.URL} {
 		ecpctl(t, servers, "", "get", "fleets").exits(cli.ExitDone).prints("deleted").complains("out of date", stale.URL)
-		r := ecpctl(t, servers, "", "backup", filepath.Join(t.TempDir(), "b"), "--verify", "-o", "json").exits(cli.ExitDone)
+		file := filepath.Join(t.TempDir(), "b")
+		r := ecpctl(t, servers, "", "backup", file, "--verify", "-o", "json", "--timeout", "1s").exits(cli.ExitUnconfirmed)
 		if decode[map[string]any](r)["stale"] != true || strings.Count(r.stderr, "out of date") != 1 {
 			t.Errorf("the backup prints %s and %q", r.out, r.stderr)
 		}
