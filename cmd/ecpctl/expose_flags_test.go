@@ -84,7 +84,7 @@ func TestExposeHelpGroupsEveryFlag(t *testing.T) {
 		t.Fatal(err)
 	}
 	expose.Flags().VisitAll(func(f *pflag.Flag) {
-		rows := regexp.MustCompile(`(?m)^  (-\w,|   ) --`+f.Name+` `).FindAllString(help, -1)
+		rows := regexp.MustCompile(`(?m)^  (-\w,|   ) --`+f.Name+`[ \[]`).FindAllString(help, -1)
 		if !f.Hidden && len(rows) != 1 {
 			t.Errorf("the help lists --%s %d times", f.Name, len(rows))
 		}

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { compare, type Line } from "../src/components/compare";
 
 const printed = (lines: Line[]) => lines.map((line) => line.sign + line.text);

@@ -52,9 +52,11 @@ func ReadJSON(stream []byte) iter.Seq2[Document, error] {
 func syntaxError(text []byte, start int) error {
 	// The appended NUL is invalid everywhere, so even a truncated text has an offending byte.
 	at := len(text)
-	err := json.Unmarshal(append(bytes.Clone(text[start:]), 0), new(json.RawMessage))
+	padded := append(bytes.Clone(text[start:]), 0)
+	err := json.Unmarshal(padded, new(json.RawMessage))
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		at = start + int(syntax.Offset) - 1
+		_, size := utf8.DecodeLastRune(padded[:syntax.Offset]) // the offset is just after the offending character
+		at = start + int(syntax.Offset) - size
 	}
 	p := scanPrefix(text, start, at)
 	at, cause := p.diagnose(text, at)

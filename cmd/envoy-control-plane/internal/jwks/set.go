@@ -110,6 +110,8 @@ func parseKey(entry []byte) (key, error) {
 		return k, fmt.Errorf("%w: its key_ops lack verify", errUnsupported)
 	case m.Type == "oct":
 		return k, fmt.Errorf("%w: it is symmetric", errUnsupported)
+	case m.Type != "" && !slices.Contains([]string{"RSA", "EC", "OKP"}, m.Type):
+		return k, fmt.Errorf("%w: its type is %.40q", errUnsupported, m.Type)
 	}
 	material := jwkset.JWKMarshal{KTY: jwkset.Kty(m.Type), CRV: jwkset.Crv(m.Curve), X: m.X, Y: m.Y, N: m.N, E: m.E}
 	parsed, err := jwkset.NewJWKFromMarshal(material, jwkset.JWKReadOptions{})
