@@ -117,3 +117,17 @@ func TestRestoreOmitsReplacedToken(t *testing.T) {
 		`omits the token "ci" (admin of tenant acme), which was revoked, replaced or narrowed`,
 		`brings back the binding "web" ("web" as viewer of tenant acme)`)
 }
+
+func TestDeletionSparesOtherTenants(t *testing.T) {
+	t.Parallel()
+	run := asClusterAdmin(t)
+	run("create", "tenant", "a").exits(cli.ExitDone)
+	run("token", "create", "--subject", "ci", "--role", "viewer", "--tenant", "a").exits(cli.ExitDone)
+	run("bindings", "put", "ci", "--subject", "ann", "--role", "viewer", "--tenant", "a").exits(cli.ExitDone)
+	for _, command := range [][2]string{{"token", "revoke"}, {"bindings", "delete"}} {
+		remove := func(tenant string) *result { return run(command[0], command[1], "ci", "--tenant", tenant) }
+		remove("b").exits(cli.ExitFailed).complains(`belongs to tenant "a"`)
+		remove("a").exits(cli.ExitDone)
+		remove("a").exits(cli.ExitFailed).complains("not_found")
+	}
+}

@@ -133,6 +133,9 @@ func bindingsDelete(env *cli.Env) *cobra.Command {
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(bindingNames)),
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			if err := checkBindingTenant(cmd, env, c, args[0]); err != nil {
+				return err
+			}
 			d, err := c.DeleteBinding(cmd.Context(), args[0])
 			return env.ShowDeleted("binding "+args[0], d, err)
 		}),

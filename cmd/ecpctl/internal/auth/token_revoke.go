@@ -53,6 +53,9 @@ also leaked.`,
 			return cli.Refusal("this is not exactly the ID of a signed token, so nothing was revoked",
 				`Copy it from "ecpctl audit": it ends with 16 hexadecimal digits. If it is a jti claim, add --signed.`)
 		}
+		if err := checkTokenTenant(cmd, env, c, reference.ID); err != nil {
+			return err
+		}
 		d, err := c.RevokeToken(cmd.Context(), reference.ID)
 		return env.ShowDeleted("token "+reference.ID, d, err)
 	})
