@@ -69,8 +69,8 @@ not exist yet. An existing Secret is never changed.
   NAME-nodes      the node CA
   NAME-enrolment  the proxy CA
 
-Nothing is created if the nodes already use a missing Secret, if NAME-keys is missing
-while a volume has data, or if --peer-tls or --self-issued would cut off the running
+Nothing is created if a missing Secret is in use, or may belong to the volumes of an
+uninstalled release, or if --peer-tls or --self-issued would cut off the running
 nodes. The Helm chart runs this command; see docs/deploy/helm.md.`,
 		Example: `  envoy-control-plane create-keys --namespace envoy-control --name envoy-control --secrets secrets,keys`,
 		Args:    cobra.NoArgs,

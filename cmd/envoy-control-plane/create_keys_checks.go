@@ -121,21 +121,34 @@ To keep cert-manager, pass the chart's values-plaintext.yaml before your own val
 	return nil
 }
 
-// checkNotLost fails if a missing Secret has existed before, so that a new one would not work.
+// checkNotLost fails if a missing Secret may have existed before, so that a new one would not work.
 func (k *keyCreator) checkNotLost(installed installation, missing keySecret) error {
 	name := k.name + "-" + missing.suffix
-	restore := fmt.Sprintf("Restore the Secret from your backup, and try again:\n  kubectl -n %s create -f BACKUP", k.namespace)
-	if missing.suffix == encryptionKeySuffix && installed.hasData {
-		return fmt.Errorf(`the volume claim data-%[1]s-0 exists, but the Secret %[2]s does not, and a new key cannot decrypt stored secrets
-%[4]s
-If the cluster never had this key, or you will store all its secrets again, create one:
-  kubectl -n %[3]s create secret generic %[2]s --from-literal=keys="$(openssl rand -base64 32)"
-  kubectl -n %[3]s label secret %[2]s ecp.internal/generated-by=%[1]s`, k.name, name, k.namespace, restore)
+	isEncryptionKey := missing.suffix == encryptionKeySuffix
+	var evidence string
+	switch {
+	case installed.usesSecret(name):
+		evidence = fmt.Sprintf("the StatefulSet %s uses the Secret %s, which is missing", k.name, name)
+	case installed.nodes == nil && installed.hasData:
+		evidence = fmt.Sprintf("the volume claim data-%s-0 exists, but the Secret %s does not", k.name, name)
+	case isEncryptionKey && installed.hasVolume("keys"):
+		return fmt.Errorf("the nodes of %s have an encryption key in another Secret, and a new key cannot decrypt stored "+
+			"secrets; name that Secret in secretsKey.existingSecret", k.name)
+	default:
+		return nil
 	}
-	if installed.usesSecret(name) {
-		return fmt.Errorf(`the StatefulSet %s uses the Secret %s, which is missing, and nothing would trust a new one
+
+	harm := "nothing would trust a new one"
+	create := "Without a backup, create the Secret yourself; see docs/security/keys.md."
+	if isEncryptionKey {
+		harm = "a new key cannot decrypt stored secrets"
+		create = fmt.Sprintf(`If the cluster never had this key, or you will store all its secrets again, create one:
+  kubectl -n %[1]s create secret generic %[2]s --from-literal=keys="$(openssl rand -base64 32)"
+  kubectl -n %[1]s label secret %[2]s ecp.internal/generated-by=%[3]s`, k.namespace, name, k.name)
+	}
+	return fmt.Errorf(`%s, and %s
+Restore the Secret from your backup, and try again:
+  kubectl -n %s create -f BACKUP
 %s
-Without a backup, create the Secret yourself; see docs/security/keys.md`, k.name, name, restore)
-	}
-	return nil
+If the nodes have no data to keep, delete the StatefulSet and its volume claims, and install again`, evidence, harm, k.namespace, create)
 }

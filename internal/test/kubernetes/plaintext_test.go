@@ -50,11 +50,15 @@ func TestUpgradeKeepsPlaintext(t *testing.T) {
 		}
 	}
 
-	// The first step towards mTLS is allowed.
-	c.run(t, "create secret generic "+release+"-keys --from-literal=keys=k")
-	if out, err := c.createKeys(t, "--set=identity.peerTLS=accept"); err != nil || len(c.generatedKeys(t)) != 3 {
+	// The first step towards mTLS is allowed. These nodes have no encryption key that could have been lost.
+	if out, err := c.createKeys(t, "--set=identity.peerTLS=accept"); err != nil || len(c.generatedKeys(t)) != 4 {
 		t.Errorf("the step accept: %v\n%s", err, out)
 	}
+
+	// Without nodes, only the volumes show that there is a cluster, whose proxies trust the lost CA.
+	c.helm(t, "uninstall", "--wait", "--cascade=foreground")
+	c.run(t, "delete secret "+release+"-nodes")
+	c.wantRefusal(t, "the Secret "+release+"-nodes does not")
 }
 
 // TestKeysWithoutHooks applies the Job together with the StatefulSet, as "kubectl apply" does.
@@ -95,6 +99,17 @@ func TestKeysWithoutHooks(t *testing.T) {
 			c.wantRefusal(t, test.want)
 		})
 	}
+	t.Run("encryption key in another Secret", func(t *testing.T) {
+		t.Parallel()
+		c := chart{namespace: "applied-own-key"}
+		c.prepare(t)
+		c.applyRendered(t, "--values="+plaintextValues, "--set=secretsKey.existingSecret=own")
+		ready(t, c.namespace, release, 3)
+		out, err := c.createKeys(t, "--set=identity.peerTLS=accept")
+		if err == nil || !strings.Contains(out, "secretsKey.existingSecret") || len(c.generatedKeys(t)) != 0 {
+			t.Errorf("%v\n%s", err, out)
+		}
+	})
 }
 
 // rendering returns the Helm arguments that render the chart without querying the cluster.
