@@ -3,6 +3,7 @@
 package files_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -127,36 +128,57 @@ func TestChartEnrolment(t *testing.T) {
 
 // TestChartChangesPeerTLSInSteps: Helm refuses an upgrade after which nodes could not reach each other.
 func TestChartChangesPeerTLSInSteps(t *testing.T) {
-	path, err := helm()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range []struct{ from, to, revision, refused string }{
+	for _, c := range []struct{ from, to, xdsTLS, revision, refused string }{
 		{from: "off", to: "accept"},
 		{from: "dial", to: "only"},
 		{from: "only", to: "dial"},
 		{from: "only", to: "only", revision: "old"},
 		{from: "off", to: "only", refused: "more than one step away"},
 		{from: "off", to: "only", refused: "values-plaintext.yaml"},
-		{from: "off", to: "dial", refused: "Also set identity.xdsTLS=accept"},
+		{from: "off", to: "dial", xdsTLS: "off", refused: "Also set identity.xdsTLS=accept"},
 		{from: "only", to: "accept", refused: "more than one step away"},
 		{from: "accept", to: "dial", revision: "old", refused: "has not finished"},
 	} {
 		t.Run(c.from+" to "+c.to, func(t *testing.T) {
-			cmd := exec.Command(path, "template", "envoy-control", chart, "--namespace", "envoy-control", "--dry-run=server", "--kube-version", "1.30",
-				"--set", "identity.enabled=true,identity.peerTLS="+c.to)
-			cmd.Env = append(os.Environ(), "KUBECONFIG="+kubernetes(t, c.from, c.revision))
-			out, err := cmd.CombinedOutput()
-			if (err != nil) != (c.refused != "") || !strings.Contains(string(out), c.refused) {
-				t.Errorf("%v, want it refused for %q\n%.2000s", err, c.refused, out)
-			}
+			checkUpgrade(t, kubernetes(t, c.from, cmp.Or(c.xdsTLS, "accept"), c.revision), "identity.peerTLS="+c.to, c.refused)
 		})
 	}
 }
 
-// kubernetes serves what Helm asks for about a release whose nodes run with a value of PEER_TLS, and whose pods are of a
+// TestChartChangesXDSTLSInSteps: Helm refuses an upgrade after which no proxy could connect.
+func TestChartChangesXDSTLSInSteps(t *testing.T) {
+	const plaintext = "identity.enabled=false,identity.selfIssued=false,identity.restTLS=false,enrolment.enabled=false"
+	for _, c := range []struct{ peerTLS, xdsTLS, values, refused string }{
+		{"off", "off", "identity.peerTLS=accept,identity.xdsTLS=accept", ""},
+		{"off", "off", "identity.peerTLS=accept", "identity.xdsTLS=accept"},
+		{"accept", "accept", plaintext, ""},
+		{"accept", "only", plaintext, "identity.xdsTLS=accept"},
+	} {
+		t.Run(c.xdsTLS+" to "+c.values, func(t *testing.T) {
+			checkUpgrade(t, kubernetes(t, c.peerTLS, c.xdsTLS, ""), c.values, c.refused)
+		})
+	}
+}
+
+// checkUpgrade renders the chart for a running release. refused is a part of the expected error, if any.
+func checkUpgrade(t *testing.T, kubeconfig, values, refused string) {
+	t.Helper()
+	path, err := helm()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(path, "template", "envoy-control", chart, "--namespace", "envoy-control", "--dry-run=server",
+		"--kube-version", "1.30", "--set", values)
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
+	out, err := cmd.CombinedOutput()
+	if (err != nil) != (refused != "") || !strings.Contains(string(out), refused) {
+		t.Errorf("%v, want it refused for %q\n%.2000s", err, refused, out)
+	}
+}
+
+// kubernetes serves what Helm asks for about a release whose nodes run with the TLS modes, and whose pods are of a
 // revision, "new" after an update. It returns the KUBECONFIG.
-func kubernetes(t *testing.T, peerTLS, revision string) string {
+func kubernetes(t *testing.T, peerTLS, xdsTLS, revision string) string {
 	t.Helper()
 	if revision == "" {
 		revision = "new"
@@ -171,7 +193,7 @@ func kubernetes(t *testing.T, peerTLS, revision string) string {
 		"/apis/apps/v1":        resources("apps/v1", "statefulsets", "StatefulSet"),
 		"/apis/autoscaling/v2": resources("autoscaling/v2", "horizontalpodautoscalers", "HorizontalPodAutoscaler"),
 		"/api/v1/namespaces/envoy-control/configmaps/envoy-control-config": `{"apiVersion": "v1", "kind": "ConfigMap", "data": {"PEER_TLS": ` +
-			strconv.Quote(peerTLS) + `}}`,
+			strconv.Quote(peerTLS) + `, "XDS_TLS": ` + strconv.Quote(xdsTLS) + `}}`,
 		"/apis/apps/v1/namespaces/envoy-control/statefulsets/envoy-control": `{"apiVersion": "apps/v1", "kind": "StatefulSet", "spec": {"replicas": 3},
 			"status": {"currentRevision": ` + strconv.Quote(revision) + `, "updateRevision": "new"}}`,
 	}

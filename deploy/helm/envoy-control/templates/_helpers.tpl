@@ -295,18 +295,24 @@ postgres://envoy_control@{{ include "ec.fullname" $root }}-{{ index . 1 }}.{{ $r
 
 {{/* Fails if an upgrade changes the peer TLS mode by more than one step, or before the previous step has rolled
 out, because the nodes could not reach each other. Another rolling update could not fix that, because it waits for
-pods to become ready. The check is skipped when there is no cluster to query, as in "helm template". */}}
-{{- define "ec.checkPeerTLS" -}}
+pods to become ready. Also fails if the xDS mode skips "accept", which would cut off every proxy while the pods
+stay ready. The checks are skipped when there is no cluster to query, as in "helm template". */}}
+{{- define "ec.checkTLSSteps" -}}
 {{- $running := lookup "v1" "ConfigMap" .Release.Namespace (include "ec.object" (list . "config")) -}}
 {{- if $running -}}
 {{- $steps := dict "off" 0 "accept" 1 "dial" 2 "only" 3 -}}
 {{- $from := dig "data" "PEER_TLS" "off" $running -}}
 {{- $to := include "ec.peerTLS" . -}}
 {{- $by := sub (get $steps $to) (get $steps $from) -}}
+{{- $xdsChange := printf "%q to %q" (dig "data" "XDS_TLS" "off" $running) (include "ec.xdsTLS" .) -}}
+{{- $xdsSkips := has $xdsChange (list `"off" to "only"` `"only" to "off"`) -}}
 {{- if gt (max $by (mul -1 $by)) 1 -}}
-{{- $proxies := and (eq (dig "data" "XDS_TLS" "off" $running) "off") (eq (include "ec.xdsTLS" .) "only") | ternary ". Also set identity.xdsTLS=accept until all proxies use mTLS, or they get no more updates" "" -}}
+{{- $proxies := $xdsSkips | ternary ". Also set identity.xdsTLS=accept until all proxies have switched, or they get no more updates" "" -}}
 {{- $keep := eq $from "off" | ternary ". To keep this release without TLS, pass the chart's values-plaintext.yaml before your own values" "" -}}
 {{- fail (printf "identity.peerTLS: cannot change from %q to %q, which is more than one step away; step through off, accept, dial and only, with one upgrade per step%s%s" $from $to $proxies $keep) -}}
+{{- end -}}
+{{- if $xdsSkips -}}
+{{- fail (printf "identity.xdsTLS: cannot change from %s, because the proxies would get no more updates; set identity.xdsTLS=accept until all of them have switched" $xdsChange) -}}
 {{- end -}}
 {{- $status := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "ec.fullname" .) | dig "status" dict -}}
 {{- if and (ne $from $to) (ne (get $status "currentRevision") (get $status "updateRevision")) -}}

@@ -8,7 +8,7 @@
 #   INSECURE_XDS admits proxies without certificates; the NetworkPolicy then
 #   controls which ones can connect.
 {{- include "ec.checkValues" . }}
-{{- include "ec.checkPeerTLS" . }}
+{{- include "ec.checkTLSSteps" . }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
