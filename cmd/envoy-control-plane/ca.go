@@ -94,6 +94,10 @@ PREFIX.key. Nodes and Envoys reload the files when they change.`,
 			if err != nil {
 				return err
 			}
+			// The alerts watch only the certificate, so it must not hide the expiry of its CA.
+			if left := time.Until(a.Certificate().NotAfter); left > 0 {
+				validFor = min(validFor, left)
+			}
 			pair, err := a.Issue(pki.Request{Who: who, Hosts: hosts, For: validFor})
 			if err != nil {
 				return err
@@ -109,6 +113,6 @@ PREFIX.key. Nodes and Envoys reload the files when they change.`,
 	flags.StringVar(&proxy.Fleet, "fleet", "", "fleet of the proxy")
 	flags.StringVar(&proxy.Proxy, "proxy", "", "id of the proxy (default: the certificate is for all proxies of the fleet)")
 	flags.StringSliceVar(&hosts, "host", nil, "DNS names and IP addresses of the node; needed if the certificate is also used for --http-cert")
-	flags.DurationVar(&validFor, "valid-for", 90*24*time.Hour, "how long the certificate is valid")
+	flags.DurationVar(&validFor, "valid-for", 90*24*time.Hour, "how long the certificate is valid; at most until its CA expires")
 	return cmd
 }

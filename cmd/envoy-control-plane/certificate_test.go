@@ -1,15 +1,18 @@
 package main
 
 import (
+	"crypto/tls"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/pflag"
 
 	"github.com/org/envoy-control-plane/cmd/envoy-control-plane/internal/config"
+	"github.com/org/envoy-control-plane/internal/pki"
 	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
@@ -117,4 +120,30 @@ func parse(t *testing.T, env map[string]string, args ...string) (*config.Config,
 		return nil, err
 	}
 	return c, c.Load(flags, func(k string) string { return env[k] })
+}
+
+// TestIssuedCertificateEndsWithItsCA: the alerts watch only the certificate, so it must not hide the CA's expiry.
+func TestIssuedCertificateEndsWithItsCA(t *testing.T) {
+	dir := t.TempDir()
+	prefix := filepath.Join(dir, "n1")
+	var out strings.Builder
+	for _, args := range [][]string{
+		{"ca", "init", "--dir", dir},
+		{"ca", "issue", "--dir", dir, "--node", "n1", "--valid-for", "100000h", "--out", prefix},
+	} {
+		if code := run(t.Context(), args, &out, &out); code != 0 {
+			t.Fatalf("%v: %s", args, out.String())
+		}
+	}
+	ca, err := pki.Open(dir, pki.Nodes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pair, err := tls.LoadX509KeyPair(prefix+".crt", prefix+".key")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := pair.Leaf.NotAfter, ca.Certificate().NotAfter; got.Sub(want).Abs() > time.Minute {
+		t.Errorf("the certificate expires at %s, and its CA at %s", got, want)
+	}
 }
