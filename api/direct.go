@@ -47,7 +47,7 @@ func (s *Server) WatchProblems(ctx context.Context) {
 func (s *Server) ProviderKeysProblem() string {
 	var flags []string
 	if authn.LacksKeys(s.cfg.Signed.Provider.Keys) {
-		flags = append(flags, "--jwks-url")
+		flags = append(flags, "--jwks-url or --jwks-file")
 	}
 	if s.login != nil && s.login.LacksKeys() {
 		flags = append(flags, "--oidc-issuer")

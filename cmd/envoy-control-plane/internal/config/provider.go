@@ -126,8 +126,9 @@ func (p *provider) keys(ctx context.Context, log *slog.Logger) (jwt.Keyfunc, err
 		set, err := jwks.Parse(raw)
 		if errors.Is(err, jwks.ErrNoKeys) {
 			log.Error("--jwks-file is not a key set, so no token of the identity provider is accepted", "error", err)
-			set = &jwks.Set{}
-		} else if err != nil {
+			return func(*jwt.Token) (any, error) { return nil, api.ErrKeysUnavailable }, nil
+		}
+		if err != nil {
 			return nil, fmt.Errorf("--jwks-file: %w", err)
 		}
 		set.LogDropped(log.With("file", p.file), &jwks.Set{})

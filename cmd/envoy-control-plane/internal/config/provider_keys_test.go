@@ -225,6 +225,20 @@ func TestKeysAreRetriedUntilTheFirstFetch(t *testing.T) {
 	})
 }
 
+func TestFileThatIsNoKeySetLacksKeys(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "jwks.json")
+	if err := os.WriteFile(file, []byte(`{"jwks_uri": "https://id.invalid/keys"}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	keys, err := (&provider{file: file}).keys(t.Context(), slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := newTestKey("k1", 1).verify(keys); !errors.Is(err, api.ErrKeysUnavailable) {
+		t.Errorf("got %v, want %v", err, api.ErrKeysUnavailable)
+	}
+}
+
 func TestKeysAreNotRedirectedToPlainHTTP(t *testing.T) {
 	t.Parallel()
 	key := newTestKey("k1", 1)
