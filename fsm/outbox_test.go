@@ -84,6 +84,34 @@ func TestFullOutboxRefusesConfiguration(t *testing.T) {
 	}
 }
 
+func TestFullOutboxLetsASiteChangeItsBackends(t *testing.T) {
+	t.Parallel()
+	site := func(backend string) []*fsmpb.Resource {
+		return []*fsmpb.Resource{
+			document("Service/default/shop", backend), resource(fsm.TypeCluster, fsm.GeneratedPrefix+"shop", backend),
+		}
+	}
+	withSite := func(level uint32) *machine {
+		m := founded(t, level)
+		m.ok(putFleet("default", "edge"))
+		m.ok(translated(site("10.0.0.1")...))
+		m.fillOutbox()
+		return m
+	}
+	withSite(fsm.LevelSafeDefaults-1).refused(fsm.CodeOutboxFull, translated(site("10.0.0.2")...))
+
+	m := withSite(fsm.LevelSafeDefaults)
+	m.ok(translated(site("10.0.0.2")...))
+	for _, c := range []*fsmpb.Command{
+		translated(resource(fsm.TypeCluster, fsm.GeneratedPrefix+"shop", "retranslated")),
+		translated(append(site("10.0.0.3"), document("Service/default/new", "1"))...),
+		translated(append(site("10.0.0.3"), document("HTTPRoute/default/shop", "1"))...),
+		translated(append(site("10.0.0.3"), resource(fsm.TypeListener, "l", "1"))...),
+	} {
+		m.refused(fsm.CodeOutboxFull, c)
+	}
+}
+
 func TestFullOutboxLetsTheSiteCheckRevert(t *testing.T) {
 	t.Parallel()
 	for level, want := range map[uint32]uint64{fsm.LevelSafeDefaults - 1: 3, fsm.LevelSafeDefaults: 4} {
