@@ -545,3 +545,20 @@ func TestRevertProperties(t *testing.T) {
 		t.Errorf("%d reverts have succeeded, and %d had conflicts", older, conflicts)
 	}
 }
+
+func TestFullOutboxLetsASiteRecover(t *testing.T) {
+	t.Parallel()
+	r := newRigForSites(t)
+	r.expose("shop", `{"targets":["10.0.0.5:80"],"tls":{"secret":"site"}}`)
+	faulty := r.expose("blog", `{"targets":["10.0.0.7:80"],"tls":{"secret":"site"}}`)
+	r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_ConfigureArchive{ConfigureArchive: &fsmpb.ConfigureArchive{
+		Settings: &fsmpb.ArchiveSettings{Enabled: true, MaxOutboxBytes: 1},
+	}}})
+	const shop = fleetPath + "/sites/shop.example.com"
+	r.send(http.MethodPatch, shop, `{"allow":["192.0.2.0/24"]}`).refused(wire.CodeOutboxFull)
+	for _, targets := range []string{`"10.0.0.6:80"`, `"10.0.0.6:8080","10.0.0.8:8080"`, `"shop.internal:80"`} {
+		r.send(http.MethodPatch, shop, `{"targets":[`+targets+`]}`).is(200)
+	}
+	r.revert(faulty, "?dry_run=true").is(200)
+	r.revert(faulty, "").is(201)
+}

@@ -246,6 +246,7 @@ func (x *revertChange) complete(ctx context.Context) error {
 	// The safety checks are left to the write, so that force cannot hide a conflict behind them.
 	forced := &fsmpb.ChangeFleet{
 		Tenant: to.Tenant, Fleet: to.Fleet, Upsert: to.Upsert, Delete: to.Delete, Translated: to.Translated, Force: true,
+		RevertOf: to.RevertOf, // a full outbox accepts reverts
 	}
 	entry := &fsmpb.Entry{Stamp: st.Stamp(), Commands: []*fsmpb.Command{{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: forced}}}}
 	next, results, _ := st.WithoutReadOnly().Apply(st.Index()+1, entry)
