@@ -107,6 +107,17 @@ func TestArchiveAlarms(t *testing.T) {
 	}
 }
 
+func TestFullOutboxAlarmNamesTheEffect(t *testing.T) {
+	t.Parallel()
+	s := &reports{inventory: &wire.ArchiveDatabase{Tables: []wire.ArchiveTable{}}}
+	r := newRig(t, func(_ *rig, _ *api.Config, d *api.Deps) { d.Archive = s })
+	r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_ConfigureArchive{ConfigureArchive: &fsmpb.ConfigureArchive{
+		Settings: &fsmpb.ArchiveSettings{Enabled: true, MaxOutboxBytes: 1},
+	}}})
+	alarms := decoded[wire.Archive](r.get(archivePath), 200).Alarms
+	contains(t, strings.Join(alarms, "\n"), "the outbox is full, so configuration changes are rejected")
+}
+
 func TestRevertRaisesAnAlarm(t *testing.T) {
 	t.Parallel()
 	s := &reports{inventory: &wire.ArchiveDatabase{Tables: []wire.ArchiveTable{}}}

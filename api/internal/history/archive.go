@@ -150,7 +150,12 @@ func Alarms(a *wire.Archive, now time.Time) (out []diagnosis.Finding) {
 	} else if a.Reason != "" {
 		alarm(diagnosis.ArchiveGap, "changes may have been lost: %s", a.Reason)
 	}
-	if o := a.Outbox; o.MaxBytes > 0 && o.Bytes > o.MaxBytes/2 {
+	switch o := a.Outbox; {
+	case o.MaxBytes == 0:
+	case o.Bytes >= o.MaxBytes && o.Overflow == "block":
+		alarm(diagnosis.OutboxNearBound, "the outbox is full, so configuration changes are rejected: %d of %d bytes",
+			o.Bytes, o.MaxBytes)
+	case o.Bytes > o.MaxBytes/2:
 		alarm(diagnosis.OutboxNearBound, "the outbox is more than half full: %d of %d bytes", o.Bytes, o.MaxBytes)
 	}
 	if n := a.Outbox.CollapsedProxies; n > 0 {
