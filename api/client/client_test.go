@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
@@ -15,6 +16,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/wire"
 )
@@ -235,6 +237,32 @@ func TestABackupKeepsAHigherIndex(t *testing.T) {
 		if got := strings.Join(rec.all()[i].query["min_index"], ","); got != step.want {
 			t.Errorf("a backup at %d or later has min_index %q, want %s", step.minIndex, got, step.want)
 		}
+	}
+}
+
+func TestABackupSkipsAFrozenNode(t *testing.T) {
+	frozen, _ := serve(t, func(_ http.ResponseWriter, r *http.Request, _ int) { <-r.Context().Done() })
+	// A node with a failed disk is unhealthy, but still has a state to save.
+	unhealthy, _ := serve(t, func(w http.ResponseWriter, r *http.Request, _ int) {
+		if r.URL.Path == "/health" {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		sum := sha256.Sum256([]byte("{}\n"))
+		w.Header().Set(wire.HeaderDigest, "sha-256=:"+base64.StdEncoding.EncodeToString(sum[:])+":")
+		reply(w, http.StatusOK, 12, map[string]any{})
+	})
+	c := newClient(t, Options{Servers: []string{frozen, unhealthy}})
+	c.attempt = 50 * time.Millisecond
+	file, err := os.Create(filepath.Join(t.TempDir(), "backup"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = file.Close() }()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	if _, err := c.Backup(ctx, 0, file); err != nil {
+		t.Fatal(err)
 	}
 }
 

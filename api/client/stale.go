@@ -24,6 +24,12 @@ func (s *session) checksStale(r *request) bool {
 // tryCurrent makes an attempt at a server. If its response is stale, it prefers that of a current node.
 func (s *session) tryCurrent(ctx context.Context, place int64, r *request, out any) error {
 	count := int64(len(s.servers))
+	if count > 1 && r.long == snapshotLimit {
+		// Only silence counts, because an unhealthy node may have the last copy of the state.
+		if err := s.checkHealth(ctx, s.servers[place]); errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+	}
 	// Repeating a long poll would multiply the caller's wait, and repeating a stream its events.
 	if !s.checksStale(r) || r.wait > 0 || r.endless || r.acceptStale ||
 		time.Since(time.Unix(0, s.allStaleAt.Load())) < staleSearchPause {
@@ -40,8 +46,8 @@ func (s *session) tryCurrent(ctx context.Context, place int64, r *request, out a
 	}
 	for i := range others {
 		other := (place + 1 + i) % count
-		if r.long > 0 && s.try(ctx, s.servers[other], &request{method: http.MethodGet, path: "/health", stateless: true}, new([]byte)) != nil {
-			continue // a frozen node would hold up a backup for an hour
+		if r.long > 0 && s.checkHealth(ctx, s.servers[other]) != nil {
+			continue
 		}
 		if err := s.try(ctx, s.servers[other], &strict, out); err == nil || judge(ctx, r, err, 0).decided {
 			s.current.Store(other)
@@ -50,4 +56,9 @@ func (s *session) tryCurrent(ctx context.Context, place int64, r *request, out a
 	}
 	s.allStaleAt.Store(time.Now().UnixNano())
 	return s.try(ctx, s.servers[place], r, out)
+}
+
+// checkHealth precedes a long attempt, because a frozen node would hold up a backup for an hour.
+func (s *session) checkHealth(ctx context.Context, server string) error {
+	return s.try(ctx, server, &request{method: http.MethodGet, path: "/health", stateless: true}, new([]byte))
 }
