@@ -244,7 +244,8 @@ func TestExpiredAdminTokenNamesInit(t *testing.T) {
 	noError(t, err)
 	defer api.Close()
 	_, err = api.Whoami(t.Context())
-	wantError(t, err, "expired; if init printed it, run `sudo envoy-control-plane init`")
+	wantError(t, err, "token is expired")
+	wantError(t, err, "; if init printed it, run `sudo envoy-control-plane init`")
 }
 
 func TestFailedInitChangesNothing(t *testing.T) {
