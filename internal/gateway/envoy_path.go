@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"regexp/syntax"
 	"slices"
+	"strings"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
@@ -152,7 +153,8 @@ func parseScope(pattern string) (spelling.Scope, error) {
 }
 
 // spellingsMatcher raises Envoy's limit as far as the pattern needs, since the longest valid paths
-// exceed the limit for users' patterns. Each byte of the pattern yields at most one instruction.
+// exceed the limit for users' patterns. Each byte of the pattern yields at most one instruction, except
+// that k and s have a third case outside ASCII, which takes three more.
 func spellingsMatcher(pattern string) *matcherv3.RegexMatcher {
 	const surelyLarge = 4 * smallRegexSize // no part of a pattern has four bytes per instruction
 	m := raisedMatcher(pattern)
@@ -160,7 +162,9 @@ func spellingsMatcher(pattern string) *matcherv3.RegexMatcher {
 		m = regexMatcher(pattern)
 	}
 	if engine := m.GetGoogleRe2(); engine != nil { //nolint:staticcheck // see smallRegexSize
-		engine.MaxProgramSize.Value += uint32(len(pattern)) //nolint:staticcheck // likewise
+		lower := strings.ToLower(pattern)
+		thirdCases := 3 * (strings.Count(lower, "k") + strings.Count(lower, "s"))
+		engine.MaxProgramSize.Value = uint32(len(pattern) + max(raisedRegexSize, thirdCases)) //nolint:staticcheck // likewise
 	}
 	return m
 }
