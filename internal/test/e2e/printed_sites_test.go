@@ -17,6 +17,7 @@ func (s *site) checkPrintedSiteFiles() {
 		s.t.Fatal(err)
 	}
 	yamlBlock := regexp.MustCompile("(?s)```yaml(\n.*?)```")
+	s.save("wiki.htpasswd", "ann:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=\n")
 	found := 0
 	for _, page := range append(pages, readme) {
 		for _, block := range yamlBlock.FindAllStringSubmatch(readText(s.t, page), -1) {

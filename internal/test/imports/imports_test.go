@@ -55,7 +55,7 @@ var binaries = map[string]struct{ allow, deny []string }{
 			"./internal/gateway/kinds", "./internal/envoy/sdsfile", "./internal/site", "./internal/envoy/xdscluster",
 			"./internal/envoy/names", "./internal/gateway/oidcdiscovery", "./internal/ssrf", "./cmd/internal/inputfile",
 			"./internal/gateway/policyapi", "./cmd/internal/loopback", "./cmd/internal/localnode", "./cmd/internal/advice",
-			"./internal/envoy/proxyless", "./internal/revision/baking", "./internal/apitoken",
+			"./internal/envoy/proxyless", "./internal/revision/baking", "./internal/apitoken", "./internal/wait",
 			"github.com/golang-jwt/jwt", "github.com/spf13", "go.yaml.in/yaml", "sigs.k8s.io/yaml",
 			"github.com/gofrs/flock", "github.com/sergi/go-diff",
 			"golang.org/x/net/idna", "golang.org/x/sys", "golang.org/x/term", "golang.org/x/text",

@@ -33,7 +33,8 @@ func TestProxyWithoutDebiansCAFile(t *testing.T) {
 	ecpctl.run(t, "create", "fleet", "edge")
 	startEnvoy(t, c.Nodes[0])
 
-	ecpctl.run(t, "expose", "a.test", "https://127.0.0.1:1", "--fleet", "edge", "--no-tls", "--http-port", strconv.Itoa(freePort(t)))
+	ecpctl.run(t, "expose", "a.test", "https://127.0.0.1:1", "--fleet", "edge", "--no-tls", "--http-port", strconv.Itoa(freePort(t)),
+		"--wait=false")
 	wait := []string{"rollout", "status", "--fleet", "edge", "--watch"}
 	_, err := ecpctl.try(t, wait...)
 	if err == nil {

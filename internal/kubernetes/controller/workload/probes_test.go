@@ -15,9 +15,10 @@ import (
 	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
-// applyListener adds or changes a listener with one route, whose path is a regular expression.
+// applyListener adds or changes a listener with one route, whose path is a regular expression. It
+// does not watch the rollout, because the callers provoke rejections.
 func (h *harness) applyListener(port int, path string) {
-	h.prints("", "apply", "--fleet", h.in.Fleet, "--strategy", "now", "-f", h.write("more.yaml", fmt.Sprintf(`
+	h.prints("", "apply", "--fleet", h.in.Fleet, "--strategy", "now", "--wait=false", "-f", h.write("more.yaml", fmt.Sprintf(`
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
 metadata: {name: port-%[1]d}
