@@ -58,8 +58,8 @@ func TestSite(t *testing.T) {
 		return errors.Join(err, says(`"GET / HTTP/2" 200`)(string(log)), says(`"GET /cart HTTP/1.1" 301`)(string(log)))
 	})
 
-	// No source owns the sample fleet's service.
-	s.must("bin/ecpctl endpoints put web 127.0.0.1:10081")
+	// No source owns the sample fleet's service. The new address is that of the stopped upstream.
+	s.must("bin/ecpctl endpoints put web 127.0.0.1:10081 --no-probe")
 	s.must("bin/ecpctl apply -f deploy/examples/quickstart --fleet edge")
 	testkit.Eventually(t, "the quickstart's endpoint", func() error { return routed(10000, "/", "demo-1") })
 }

@@ -16,8 +16,7 @@ import (
 func TestWriteWatchesItsRollout(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, "")
-	ports := freePorts(t, 2)
-	port, dead := ports[0], ports[1]
+	port := freePorts(t, 1)[0]
 	good := fleetYAML(t, port, startUpstream(t, "up"))
 	apply := func(code int, files string) string {
 		t.Helper()
@@ -31,7 +30,7 @@ func TestWriteWatchesItsRollout(t *testing.T) {
 	c.proven("edge")
 
 	// Envoy rejects a filter chain that does not end with a terminal filter.
-	bad := strings.Replace(fleetYAML(t, port, dead), "router.v3.Router", "cors.v3.Cors", 1)
+	bad := strings.Replace(fleetYAML(t, port, startUpstream(t, "other")), "router.v3.Router", "cors.v3.Cors", 1)
 	outputHas(t, apply(4, bad), "terminal filter", "rolled back to revision 1", "endpoints web: back to 1")
 	c.ecpctl(0, good, "diff", "-f", "-", "--fleet", "edge", "--prune", "--exit-code")
 	testkit.Eventually(t, "requests succeed", func() error { return routed(port, "/", "up") })

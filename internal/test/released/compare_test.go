@@ -169,7 +169,7 @@ func (p place) settle(path string, old, now map[string]any) {
 func restored(fields map[string]any) {
 	delete(fields, "due")
 	if fields["state"] == "Paused" {
-		for _, name := range []string{"reason", "started", "steps"} {
+		for _, name := range []string{"reason", "started", "steps", "awaits_approval"} {
 			delete(fields, name)
 		}
 	}
