@@ -47,7 +47,7 @@ connect_timeout: 1s
 cluster_name: %[1]s
 endpoints: [{lb_endpoints: [{endpoint: {address: {socket_address: {address: 127.0.0.2, port_value: 1}}}}]}]
 `, name)
-				c.ecpctl(0, strings.Replace(text, edit[0], edit[1], 1), "apply", "-f", "-", "--fleet", name)
+				c.ecpctl(0, strings.Replace(text, edit[0], edit[1], 1), "apply", "-f", "-", "--fleet", name, "--force")
 				envoy := c.launch(t, binary.path, bootstrap.Options{Proxy: name, Fleet: name, SotW: i%2 == 1}, nil)
 				nacks := 2
 				if kind == "extension" {
