@@ -207,6 +207,9 @@ linters:
       # A context ends requests and queries; these two live until they are closed.
       - linters: [noctx]
         text: (net\.Listen|os/exec\.Command) must not be called
+      # Stored entries use S2, and users' manifests still have these Kubernetes fields.
+      - linters: [staticcheck]
+        text: SA1019.*(s2\.Encode|LoadBalancerIP|AppArmorBetaContainerAnnotationKeyPrefix)
       # The linker sets these.
       - path: ^internal/build/
         linters: [gochecknoglobals]

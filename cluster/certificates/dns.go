@@ -331,7 +331,7 @@ func (z *zone) call(ctx context.Context, r record, there bool) error {
 	if there {
 		what = "present"
 	}
-	address, err := url.JoinPath(z.GetUrl(), what)
+	address, err := url.JoinPath(z.GetUrl(), what) //nolint:gosec // the element is one of two constants
 	if err != nil {
 		return fmt.Errorf("webhook: %w", err)
 	}

@@ -9,8 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	apiextensionsv1 "k8s.io/apiextensions-api/pkg/apis/apiextensions/v1"
 	"k8s.io/apiextensions-apiserver/pkg/apis/apiextensions"
-	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+	conversionv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	structuralschema "k8s.io/apiextensions-apiserver/pkg/apiserver/schema"
 	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/cel"
 	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/defaulting"
@@ -75,7 +76,7 @@ func compileSchema(kind string) (*schema, error) {
 	file.Required = append(file.Required, "metadata")
 
 	var props apiextensions.JSONSchemaProps
-	err = apiextensionsv1.Convert_v1_JSONSchemaProps_To_apiextensions_JSONSchemaProps(&file.JSONSchemaProps, &props, nil)
+	err = conversionv1.Convert_v1_JSONSchemaProps_To_apiextensions_JSONSchemaProps(&file.JSONSchemaProps, &props, nil)
 	if err != nil {
 		return nil, err
 	}

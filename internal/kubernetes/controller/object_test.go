@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	validcontent "k8s.io/apimachinery/pkg/api/validate/content"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/validation"
 
@@ -140,7 +141,7 @@ func FuzzNames(f *testing.F) {
 		gateway := &object{}
 		gateway.Namespace, gateway.Name = namespace, name
 		service := serviceName(name)
-		if !validFleet.MatchString(fleetName(gateway)) || validation.IsDNS1035Label(service) != nil || validation.IsValidLabelValue(shorten(name)) != nil {
+		if !validFleet.MatchString(fleetName(gateway)) || validation.IsDNS1035Label(service) != nil || validcontent.IsLabelValue(shorten(name)) != nil {
 			t.Errorf("fleet %q, Service %q, label %q", fleetName(gateway), service, shorten(name))
 		}
 		id, parsed := parseEndpointsName(endpointsName(namespace, service, port))

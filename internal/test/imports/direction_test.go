@@ -53,10 +53,10 @@ func componentOf(path string) (component, bool) {
 func mayImport(from, to string) bool {
 	importer, _ := componentOf(from)
 	imported, _ := componentOf(to)
-	switch {
-	case importer.name == imported.name:
+	switch importer.name {
+	case imported.name:
 		return true
-	case importer.name == "api/client": // users link it, so it has only the formats of requests and tokens
+	case "api/client": // users link it, so it has only the formats of requests and tokens
 		return to == "api/wire" || to == "internal/apitoken"
 	default:
 		return imported.tier < importer.tier

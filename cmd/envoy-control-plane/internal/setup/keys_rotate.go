@@ -175,7 +175,7 @@ func localClient(c *config.Config) (*client.Client, error) {
 	settings := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost"}
 	settings.RootCAs.AppendCertsFromPEM(i.CAs.Current().NodeBundle)
 	if !i.Self.Supplies(i.HTTP) {
-		settings.InsecureSkipVerify = true // the issuer and the names are unknown, but the certificate is not
+		settings.InsecureSkipVerify = true //nolint:gosec // the issuer and the names are unknown, but the certificate is not
 		settings.VerifyConnection = func(state tls.ConnectionState) error {
 			if !bytes.Equal(state.PeerCertificates[0].Raw, i.HTTP.Leaf().Raw) {
 				return errors.New("the server does not present http-cert")

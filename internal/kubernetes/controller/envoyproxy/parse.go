@@ -13,8 +13,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
-	"k8s.io/apimachinery/pkg/util/validation"
 	strictjson "sigs.k8s.io/json"
 
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
@@ -243,7 +243,7 @@ func checkRepository(repository string) error {
 // checkLabels reports the first invalid key in order, so that the message is the same each time.
 func checkLabels(labels map[string]string) error {
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
-		if problems := append(validation.IsQualifiedName(key), validation.IsValidLabelValue(labels[key])...); len(problems) > 0 {
+		if problems := append(content.IsLabelKey(key), content.IsLabelValue(labels[key])...); len(problems) > 0 {
 			return fmt.Errorf("%q is invalid: %s", key+"="+labels[key], problems[0])
 		}
 	}
@@ -252,7 +252,7 @@ func checkLabels(labels map[string]string) error {
 
 func checkAnnotations(annotations map[string]string) error {
 	for _, key := range slices.Sorted(maps.Keys(annotations)) {
-		if problems := validation.IsQualifiedName(strings.ToLower(key)); len(problems) > 0 {
+		if problems := content.IsLabelKey(strings.ToLower(key)); len(problems) > 0 {
 			return fmt.Errorf("the key %q is invalid: %s", key, problems[0])
 		}
 	}

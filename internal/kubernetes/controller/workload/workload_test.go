@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"sigs.k8s.io/yaml"
 )
@@ -107,7 +108,7 @@ func TestNames(t *testing.T) {
 	names, labels := map[string]bool{}, map[string]bool{}
 	for _, gateway := range gateways {
 		name, label := Name(gateway), Shorten(gateway)
-		if invalid := append(validation.IsDNS1035Label(name), validation.IsValidLabelValue(label)...); len(invalid) > 0 {
+		if invalid := append(validation.IsDNS1035Label(name), content.IsLabelValue(label)...); len(invalid) > 0 {
 			t.Errorf("%s has the name %s and the label %s: %s", gateway, name, label, invalid)
 		}
 		names[name], labels[label] = true, true
