@@ -80,6 +80,17 @@ func (c comparison) expireProxy(old, now object) {
 	}
 }
 
+// endRestartLoop accepts that a proxy's last three restarts are no longer within ten minutes of the clock.
+func (c comparison) endRestartLoop(old, now object) {
+	restarts := children(old, "restarts") // newest first
+	if len(restarts) < 3 || now["restarting"] != nil {
+		return
+	}
+	if c.received.Sub(at(restarts[2]["at"])) >= 10*time.Minute {
+		delete(old, "restarting")
+	}
+}
+
 // futurePresence accepts that a report has no averages for a period that has not begun.
 func (c comparison) futurePresence(old, now object) {
 	notBegun := c.duringUptime(now["to"]) && at(now["to"]).Before(at(old["from"]))

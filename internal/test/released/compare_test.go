@@ -65,6 +65,7 @@ func (c comparison) differences(now object) []string {
 	case "proxies":
 		eachPair(old, now, silentAgent)
 		eachPair(old, now, c.expireProxy)
+		eachPair(old, now, c.endRestartLoop)
 	case "join-tokens", "fleets":
 		eachPair(old, now, c.expireJoinToken)
 	case "certificates":
