@@ -29,6 +29,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/local"
+	"github.com/org/envoy-control-plane/internal/test/short"
 	"github.com/org/envoy-control-plane/internal/test/testkit"
 	"github.com/org/envoy-control-plane/migrations"
 )
@@ -101,11 +102,11 @@ func TestData(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := records(t)
-	if testing.Short() {
-		all = []record{all[0], all[len(all)-1]}
-	}
-	for _, r := range all {
+	for i, r := range all {
 		t.Run(filepath.Base(r.dir), func(t *testing.T) {
+			if i > 0 && i < len(all)-1 {
+				short.Skip(t)
+			}
 			t.Parallel()
 			t.Run("folder", func(t *testing.T) {
 				t.Parallel()
