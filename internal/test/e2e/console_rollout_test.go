@@ -127,7 +127,8 @@ func (p *rolloutPage) showFinding() {
 			Response.json({...await (await real(url, init)).json(), site_finding: "broken", site_check: {result: "broken", last_good: 1, findings}});
 		return "";
 	})()`)
-	put(p.t, p.fleet, `{}`) // makes the page reload its data
+	// An idle page reloads its data only after an event, and a write that changes nothing has none.
+	put(p.t, p.fleet, `{"labels": {"team": "shop"}}`)
 	p.sees("Healthy, site broken", "shop.test "+markup+": no successes", "rollout undo --fleet edge --to 1")
 	p.accessible()
 	p.does("remove the finding", `(window.fetch = realFetch, "")`)
