@@ -95,3 +95,17 @@ func (t *transition) requireVersion(what, name, expected, actual string) *Error 
 	}
 	return Refusal(CodeRevisionConflict, "%s %q has changed since version %s", what, name, expected)
 }
+
+// requireSecrets rejects a change if a secret that it depends on has changed. Secrets change without a
+// revision. The change's own batch may have replaced them, so the state before it counts.
+func (t *transition) requireSecrets(c *fsmpb.ChangeFleet) *Error {
+	if t.level < LevelSiteVersions {
+		return nil
+	}
+	for _, expected := range c.GetExpectSecrets() {
+		if x, _ := t.before.Secret(c.Tenant, expected.GetName()); x.GetVersion() != expected.GetVersion() {
+			return Refusal(CodeRevisionConflict, "secret %q has changed in the meantime", expected.GetName())
+		}
+	}
+	return nil
+}

@@ -171,3 +171,18 @@ func TestBatchBelowItsLevel(t *testing.T) {
 		t.Errorf("in parts: %v", last)
 	}
 }
+
+func TestChangeExpectsSecrets(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	expecting := func(version, content string) *fsmpb.Command {
+		c := useService("edge", "web")
+		c.GetChangeFleet().ExpectSecrets = []*fsmpb.SecretVersion{{Name: "s", Version: version}}
+		return batch(putSecret("s", content), c)
+	}
+	m.ok(expecting("", "1"))
+	first, _ := m.state.Secret("default", "s")
+	m.refused(fsm.CodeRevisionConflict, expecting("", "2"))
+	m.ok(expecting(first.Version, "2"))
+	m.refused(fsm.CodeRevisionConflict, expecting(first.Version, "2"))
+}

@@ -15,6 +15,10 @@ type SiteOptions struct {
 	ChangeOptions
 	// KeepCertificate keeps renewing a certificate that the site no longer uses.
 	KeepCertificate bool
+	// ExpectVersion makes the write fail with [wire.CodeRevisionConflict] unless the site has this
+	// [wire.Site.Version]. [wire.VersionNone] requires that it does not exist. A set has one in each entry
+	// instead.
+	ExpectVersion *string
 }
 
 // PatchSite creates or updates a site.
@@ -82,6 +86,9 @@ func (o SiteOptions) siteQuery() url.Values {
 	query := o.query()
 	if o.KeepCertificate {
 		query.Set("keep_certificate", "true")
+	}
+	if o.ExpectVersion != nil {
+		query.Set("expect_version", *o.ExpectVersion)
 	}
 	return query
 }

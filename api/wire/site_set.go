@@ -39,7 +39,10 @@ type SiteEntry struct {
 	OIDCClientSecret string `json:"oidc_client_secret,omitempty"`
 	// Without names the access control that the site may lose, as the flag --without does.
 	Without []string `json:"without,omitempty"`
-	// Delete deletes the site if it exists. The other fields must then be empty.
+	// ExpectVersion fails the whole set unless the site has this [Site.Version], or for [VersionNone], does
+	// not exist.
+	ExpectVersion *string `json:"expect_version,omitempty"`
+	// Delete deletes the site if it exists. Its settings must then be empty.
 	Delete bool `json:"delete,omitempty"`
 }
 
@@ -88,6 +91,7 @@ type SiteOutcome struct {
 	// revision if only its passwords or its client secret do.
 	Op                 string            `json:"op,omitempty"`
 	URL                string            `json:"url,omitempty"`
+	Version            string            `json:"version,omitempty"`
 	Previous           *SiteSpec         `json:"previous,omitempty"`
 	Spec               *SiteSpec         `json:"spec,omitempty"`
 	CertificateDeleted string            `json:"certificate_deleted,omitempty"`

@@ -38,7 +38,10 @@ type Site struct {
 	// AliasOf is the main name of the site that has Host as an alias. Spec is then that site's.
 	AliasOf string `json:"alias_of,omitempty"`
 	// Spec is set only for SiteFromExpose. Lists omit its maintenance page, unless they select a host.
-	Spec    *SiteSpec   `json:"spec,omitempty"`
+	Spec *SiteSpec `json:"spec,omitempty"`
+	// Version is set with Spec. It changes with the site's own documents, passwords and client secret, but
+	// not with its Gateway or its certificate.
+	Version string      `json:"version,omitempty"`
 	Traffic SiteTraffic `json:"traffic"`
 	// Rules are the first of the site's routes that forward requests. MoreRules counts the rest. Lists
 	// omit both, unless they select a host.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
 
@@ -64,4 +65,18 @@ func TestExposeRefusesToBypassAWildcardLogin(t *testing.T) {
 		x.run("expose wiki.a.test web --no-tls --http-port 80 --force").exits(cli.ExitDone).complains("notice:", "HTTPRoute/default/staff")
 		x.converges("expose wiki.a.test 10.0.0.5:80 --no-tls")
 	}
+}
+
+func TestExposeExpectsAVersion(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	version := func() string { return decode[wire.Sites](x.run("sites a.test -o json")).Items[0].Version }
+	x.run("expose a.test web --no-tls --expect-version none").exits(cli.ExitDone)
+	x.leavesAlone("expose a.test api --expect-version none").exits(cli.ExitFailed).complains("already exists")
+	x.leavesAlone("expose a.test api --expect-version=").exits(cli.ExitUsage)
+	first := version()
+	x.run("sites a.test").exits(cli.ExitDone).prints(first)
+	x.run("expose a.test api --expect-version " + first).exits(cli.ExitDone)
+	x.leavesAlone("sites delete a.test --expect-version " + first).exits(cli.ExitFailed).complains("has changed")
+	x.run("sites delete a.test --expect-version " + version()).exits(cli.ExitDone)
 }

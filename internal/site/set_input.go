@@ -144,7 +144,7 @@ func normalizeEntry(entry *wire.SiteEntry, owners map[string]string) []wire.Fiel
 // checkDeletion refuses a deletion beside other fields. In a file, it moves into the previous site if the line
 // with its own hostname is lost.
 func checkDeletion(entry *wire.SiteEntry) []wire.FieldError {
-	if reflect.DeepEqual(*entry, wire.SiteEntry{Host: entry.Host, Delete: true}) {
+	if reflect.DeepEqual(*entry, wire.SiteEntry{Host: entry.Host, Delete: true, ExpectVersion: entry.ExpectVersion}) {
 		return nil
 	}
 	return []wire.FieldError{invalidField("delete", "cannot be combined with other settings")}

@@ -1,6 +1,8 @@
 package rest
 
 import (
+	"fmt"
+
 	"github.com/org/envoy-control-plane/api/internal/problem"
 	"github.com/org/envoy-control-plane/fsm"
 )
@@ -16,8 +18,16 @@ func (c *Call) ExpectedVersion() (string, error) {
 		return "", nil
 	}
 	version := c.Query.Get(name)
-	if version == "" || len(version) > maxVersionBytes {
-		return "", problem.InvalidParameter(name, "must be the version from a GET, or %q, not %.100q", fsm.VersionNone, version)
+	if detail := CheckVersion(version); detail != "" {
+		return "", problem.InvalidParameter(name, "%s", detail)
 	}
 	return version, nil
+}
+
+// CheckVersion returns why a text cannot be an expected version, or "" if it can.
+func CheckVersion(version string) string {
+	if version == "" || len(version) > maxVersionBytes {
+		return fmt.Sprintf("must be the version from a GET, or %q, not %.100q", fsm.VersionNone, version)
+	}
+	return ""
 }

@@ -1,6 +1,8 @@
 package sitehealth
 
 import (
+	"cmp"
+
 	"github.com/org/envoy-control-plane/api/internal/certificates"
 	"github.com/org/envoy-control-plane/api/internal/fleetstate"
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
@@ -31,11 +33,15 @@ func siteSpec(st *fsm.State, rev *fsm.Revision, list *sitelist.List, host string
 // describeSite adds the settings of a site of expose, which may be listed under an alias.
 func (s *Service) describeSite(st *fsm.State, f *siteFleet, out *wire.Site) {
 	out.Spec = s.specInForce(st, f, out.Host, out.Policies)
-	if out.Spec != nil || !f.revision.HasDocuments() {
-		return
+	documents := fleetstate.Documents(f.revision)
+	if out.Spec == nil && f.revision.HasDocuments() {
+		if out.AliasOf = f.all.MainName(out.Host, f.revision, documents); out.AliasOf != "" {
+			out.Spec = s.specInForce(st, f, out.AliasOf, out.Policies)
+		}
 	}
-	if out.AliasOf = f.all.MainName(out.Host, f.revision, fleetstate.Documents(f.revision)); out.AliasOf != "" {
-		out.Spec = s.specInForce(st, f, out.AliasOf, out.Policies)
+	if out.Spec != nil {
+		parts := f.all.Parts(cmp.Or(out.AliasOf, out.Host), f.GetName(), documents)
+		out.Version = fleetstate.SiteVersion(parts, f.revision, fleetstate.CurrentSecrets(st, f.GetTenant()))
 	}
 }
 

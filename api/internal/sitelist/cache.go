@@ -117,6 +117,7 @@ type List struct {
 	*explain.SiteList
 
 	specs    sync.Map // specKey to *wire.SiteSpec
+	parts    sync.Map // host to site.Parts
 	order    atomic.Pointer[recentOrder]
 	backends sync.Map // cluster name to wire.SiteBackend
 
@@ -170,4 +171,15 @@ func (l *List) Spec(host string, documents site.Lookup, managed bool) *wire.Site
 	}
 	spec, _ := cached.(*wire.SiteSpec)
 	return spec
+}
+
+// Parts is like [site.PartsOf], but decodes a site's documents only once.
+func (l *List) Parts(host, fleet string, documents site.Lookup) site.Parts {
+	cached, ok := l.parts.Load(host)
+	if !ok {
+		cached = site.PartsOf(host, fleet, documents)
+		l.parts.Store(host, cached)
+	}
+	parts, _ := cached.(site.Parts)
+	return parts
 }

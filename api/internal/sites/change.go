@@ -28,6 +28,8 @@ type siteChange struct {
 	siteWrite
 
 	plan *site.Plan
+	// expectVersion is empty for an unconditional change.
+	expectVersion string
 	// storesSecret means that a password or the client secret changes.
 	storesSecret bool
 	// users is nil unless the change sets the users of basic authentication.
@@ -122,6 +124,9 @@ func (s *Service) changeSite(c *rest.Call, raw []byte, d *decode.Decoder, patch 
 	}
 	x := &siteChange{Change: &change, siteWrite: w}
 	x.Patch = patch
+	if x.expectVersion, err = c.ExpectedVersion(); err != nil {
+		return nil, err
+	}
 	if x.Host, err = site.ParseHost(c.Param("host")); err != nil {
 		d.Fail(wire.CodeInvalidName, site.PathHost, "%v", err)
 	}
@@ -167,6 +172,9 @@ func (x *siteChange) run(raw []byte) error {
 		x.Result.FleetCreated = o.Result.GetCreated()
 		if x.Result.Change, st, err = x.changed(o); err != nil {
 			return err
+		}
+		if !o.DryRun {
+			x.Result.Version = x.writtenBy(o.Result, x.Result.Change.Revision).version(x.Host)
 		}
 	}
 	if replayed {
@@ -230,6 +238,12 @@ func (x *siteChange) write(st *fsm.State, raw []byte) (*pipeline.Outcome, error)
 
 // prepare plans the change for the fleet's latest revision in st, and fills the change set.
 func (x *siteChange) prepare(st *fsm.State) (err error) {
+	if x.expectVersion != "" {
+		x.bundle.Change.Command.ExpectSecrets = nil
+		if conflict := x.checkVersion(st, x.Host, x.expectVersion); conflict != "" {
+			return problem.New(wire.CodeRevisionConflict, "%s", conflict)
+		}
+	}
 	rev, _ := st.Revision(x.Result.Tenant, x.Fleet, 0)
 	if x.plan != nil && rev == x.planned {
 		return nil

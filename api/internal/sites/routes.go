@@ -14,12 +14,14 @@ func (s *Service) Routes() []rest.Route {
 		{
 			Method: http.MethodPatch, Pattern: rest.FleetPath + "/sites/{host}", Operation: "patchSite",
 			Role: rest.Operator, Scope: rest.ScopeFleet,
-			Query: []string{"probe", "dry_run", "force", "content", "create", "keep_certificate"}, Handle: s.patchSite,
+			Query:  []string{"probe", "dry_run", "force", "content", "create", "keep_certificate", "expect_version"},
+			Handle: s.patchSite,
 		},
 		{
 			Method: http.MethodDelete, Pattern: rest.FleetPath + "/sites/{host}", Operation: "deleteSite",
 			Role: rest.Operator, Scope: rest.ScopeFleet,
-			Query: []string{"dry_run", "force", "content", "create", "keep_certificate"}, Handle: s.deleteSite,
+			Query:  []string{"dry_run", "force", "content", "create", "keep_certificate", "expect_version"},
+			Handle: s.deleteSite,
 		},
 		{
 			Method: http.MethodGet, Pattern: rest.FleetPath + "/sites", Operation: "exportSites",

@@ -102,6 +102,11 @@ func decodeSiteSet(raw []byte) (*wire.SiteSet, *decode.Decoder) {
 	}
 	certificates.CheckEmail(d, in.Email)
 	for i, entry := range in.Sites {
+		if entry.ExpectVersion != nil {
+			if detail := rest.CheckVersion(*entry.ExpectVersion); detail != "" {
+				d.Fail(wire.CodeInvalid, site.EntryPath(i, "expect_version"), "%s", detail)
+			}
+		}
 		if entry.TLS != nil {
 			checkIssuerName(d, site.EntryPath(i, "tls.issuer"), entry.TLS.Issuer)
 		}
@@ -133,6 +138,12 @@ func (x *siteSet) run(raw []byte) error {
 		return nil
 	}
 	x.describe()
+	if !o.DryRun {
+		after := x.writtenBy(o.Result, x.result.Change.Revision)
+		for i, outcome := range x.result.Sites {
+			x.result.Sites[i].Version = after.version(outcome.Host)
+		}
+	}
 	c.Replayed = false
 	return nil
 }
@@ -212,6 +223,9 @@ func (x *siteSet) forEachSite(step func(*siteChange) error) error {
 
 // prepare plans the set for the fleet's latest revision in st, and fills the change set.
 func (x *siteSet) prepare(st *fsm.State) error {
+	if err := x.checkVersions(st); err != nil {
+		return err
+	}
 	rev, _ := st.Revision(x.bundle.Tenant, x.bundle.Fleet, 0)
 	if x.plan != nil && rev == x.planned {
 		return nil
@@ -255,6 +269,24 @@ func (x *siteSet) prepare(st *fsm.State) error {
 	}
 	x.c.Documents = len(plan.Documents)
 	return x.admit(plan.Objects(), plan.Delete)
+}
+
+// checkVersions refuses the set unless its sites have their expected versions in st.
+func (x *siteSet) checkVersions(st *fsm.State) error {
+	x.bundle.Change.Command.ExpectSecrets = nil
+	var errs []wire.FieldError
+	for i, entry := range x.Sites.Sites {
+		if entry.ExpectVersion == nil {
+			continue
+		}
+		if conflict := x.checkVersion(st, entry.Host, *entry.ExpectVersion); conflict != "" {
+			errs = append(errs, wire.FieldError{Code: wire.CodeRevisionConflict, Path: site.EntryPath(i, "expect_version"), Detail: conflict})
+		}
+	}
+	if errs != nil {
+		return refuseSites(errs)
+	}
+	return nil
 }
 
 // neededSecrets returns the sorted names of the secrets that a plan stores or orders. It is never nil.

@@ -3,6 +3,7 @@ package site
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -27,6 +28,8 @@ type exposeFlags struct {
 	settings      sitefile.Flags
 	without       []string
 	print, remove bool
+	// expectVersion is nil for an unconditional change.
+	expectVersion *string
 	// These record which flags were given.
 	namesTLS, namesAccessLog, namesSetting bool
 	// impliesHTTPS means that the command has --https-port or an HTTPS URL, which a plain site cannot serve.
@@ -63,6 +66,7 @@ func ExposeCommand(env *cli.Env) *cobra.Command {
 	change.AddProbeFlag(cmd, &f.Flags)
 	flags.Lookup("force").Usage = "overwrite conflicting edits, take the hostname from another route, and skip the safety checks"
 	addSiteFlags(cmd, f)
+	addVersionFlag(cmd, f)
 	flags.BoolVar(&f.print, "print", false, "only print the documents, without contacting the control plane")
 	flags.BoolVar(&f.remove, "delete", false, "remove the site, and stop renewing its certificate if nothing else uses it")
 	cli.GroupFlags(cmd, exposeFlagGroups())
@@ -96,6 +100,18 @@ func ExposeCommand(env *cli.Env) *cobra.Command {
 		return expose(cmd.Context(), env, c, s, f)
 	})
 	return cmd
+}
+
+// addVersionFlag adds --expect-version. It refuses an empty value, which may be a script's unset variable.
+func addVersionFlag(cmd *cobra.Command, f *exposeFlags) {
+	const usage = "fail unless the site is at this `VERSION`; with none, fail if it exists"
+	cmd.Flags().Func("expect-version", usage, func(version string) error {
+		if version == "" {
+			return errors.New(`specify the version that "ecpctl sites HOST" shows, or none`)
+		}
+		f.expectVersion = &version
+		return nil
+	})
 }
 
 // expose creates, updates or removes a site.
@@ -175,6 +191,7 @@ func (e *exposure) send(ctx context.Context) (err error) {
 		ChangeOptions:   client.ChangeOptions{DryRun: e.DryRun, Content: e.DryRun, Force: e.Force, Create: true},
 		KeepCertificate: true, // see releaseCertificate
 	}
+	query.ExpectVersion = e.f.expectVersion
 	query.OmitGenerated = e.DryRun && e.WantsTable() // a table only counts them
 	var done *wire.SiteChanged
 	if e.Patch == nil {

@@ -252,6 +252,9 @@ func printSiteDetails(t *cli.Table, s *wire.Site, window time.Duration) {
 	}
 	t.Row("Fleet:", s.Fleet)
 	t.Row("Source:", s.Source)
+	if s.Version != "" {
+		t.Row("Version:", s.Version)
+	}
 	t.Row("URLs:", strings.Join(s.URLs, " "))
 	t.Row("Backends:", siteBackends(s, 10))
 	t.Row("Certificate:", certificate)
