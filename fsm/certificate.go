@@ -311,10 +311,6 @@ func (t *transition) recordCertificate(c *fsmpb.RecordCertificate) (*fsmpb.Resul
 		}
 	}
 	t.storeCertificate(old, row)
-	if detail := c.GetProgress().GetDetail(); detail != "" && detail != old.GetProgress().GetDetail() {
-		t.emit(&fsmpb.Event{Tenant: c.Tenant, Data: &fsmpb.Event_CertificateFailed{
-			CertificateFailed: &fsmpb.CertificateFailed{Name: c.Name, Detail: detail},
-		}})
-	}
+	t.emitProgress(old, row, c.Secret)
 	return &fsmpb.Result{}, nil
 }

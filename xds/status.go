@@ -39,6 +39,8 @@ func (s *Server) Answer(ctx context.Context, q *fsmpb.Query) (*fsmpb.Answer, err
 		return &fsmpb.Answer{Answer: &fsmpb.Answer_Stranded{Stranded: s.answerStranded(q.Stranded)}}, nil
 	case *fsmpb.Query_Overdue:
 		return &fsmpb.Answer{Answer: &fsmpb.Answer_Overdue{Overdue: s.answerOverdue(q.Overdue)}}, nil
+	case *fsmpb.Query_Secrets:
+		return &fsmpb.Answer{Answer: &fsmpb.Answer_Secrets{Secrets: s.answerSecrets(q.Secrets)}}, nil
 	case *fsmpb.Query_Standby:
 		s.setStandby(q.Standby)
 		return &fsmpb.Answer{}, nil

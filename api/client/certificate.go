@@ -55,7 +55,13 @@ func (c *Client) RotateIssuersWith(ctx context.Context, o RotateOptions) (*wire.
 
 // Certificates lists the tenant's automatically renewed certificates by name.
 func (c *Client) Certificates(ctx context.Context) iter.Seq2[wire.ManagedCertificate, error] {
-	return pages[wire.ManagedCertificate](ctx, c, c.ofTenant("certificates"), nil, wire.MaxLimit)
+	return c.CertificatesInState(ctx, "")
+}
+
+// CertificatesInState is like [Client.Certificates], but lists only those in a state, such as
+// [wire.CertificateFailing]. An empty state selects all.
+func (c *Client) CertificatesInState(ctx context.Context, state string) iter.Seq2[wire.ManagedCertificate, error] {
+	return pages[wire.ManagedCertificate](ctx, c, c.ofTenant("certificates"), queryOf("state", state), wire.MaxLimit)
 }
 
 // GetCertificate returns an automatically renewed certificate and its status.

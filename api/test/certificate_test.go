@@ -224,20 +224,11 @@ func TestCertificates(t *testing.T) {
 	if s := status(); s != (wire.CertificateStatus{State: wire.CertificateOrdering}) {
 		t.Errorf("ordered: %+v", s)
 	}
-	record := func(p *fsmpb.CertificateProgress) {
-		t.Helper()
-		row, _ := r.ledger.state().Certificate("default", "shop")
-		if err := fsm.ResultError(r.ledger.apply(&fsmpb.Command{By: "certificates", Op: &fsmpb.Command_RecordCertificate{
-			RecordCertificate: &fsmpb.RecordCertificate{Tenant: "default", Name: "shop", Index: row.GetIndex(), Progress: p},
-		}})); err != nil {
-			t.Fatal(err)
-		}
-	}
-	record(&fsmpb.CertificateProgress{Detail: "no fleet has the route"})
+	r.recordProgress("shop", &fsmpb.CertificateProgress{Detail: "no fleet has the route"})
 	if s := status(); s.State != wire.CertificateOrdering || s.Detail == "" {
 		t.Errorf("waiting: %+v", s)
 	}
-	record(&fsmpb.CertificateProgress{Detail: "the authority refuses", Failures: 1, Next: 1e18})
+	r.recordProgress("shop", &fsmpb.CertificateProgress{Detail: "the authority refuses", Failures: 1, Next: 1e18})
 	if s := status(); s.State != wire.CertificateFailing || s.Detail != "the authority refuses" || s.Renews != nil {
 		t.Errorf("refused: %+v", s)
 	}
@@ -256,7 +247,7 @@ func TestCertificates(t *testing.T) {
 			t.Errorf("%s: %+v", c.name, s)
 		}
 	}
-	record(&fsmpb.CertificateProgress{Next: 1e18})
+	r.recordProgress("shop", &fsmpb.CertificateProgress{Next: 1e18})
 	if s := status(); s.State != wire.CertificateValid || s.Renews == nil {
 		t.Errorf("renewed: %+v", s)
 	}

@@ -146,6 +146,18 @@ const (
 	CertificateFailing  = "failing"
 )
 
+// Values of [CertificateStatus.Reason].
+const (
+	// CertificateNoChallengeRoute means that no attempt is made, because no proxy would answer the CA.
+	CertificateNoChallengeRoute = "no_challenge_route"
+	// CertificateDNS means that the CA has not found the response to its challenge under a name.
+	CertificateDNS         = "dns"
+	CertificateRefused     = "refused"
+	CertificateRateLimited = "rate_limited"
+	// CertificateError is any other failure, such as an outage of the CA or of the DNS provider.
+	CertificateError = "error"
+)
+
 // ManagedCertificate is a certificate that the control plane orders and renews. It is the secret of the same name.
 type ManagedCertificate struct {
 	Name   string `json:"name"`
@@ -171,7 +183,11 @@ type CertificateStatus struct {
 	Expires *time.Time `json:"expires,omitempty"`
 	// Renews is when the next one is ordered, absent until a certificate is valid.
 	Renews *time.Time `json:"renews,omitempty"`
-	// Detail is why there is no certificate yet, or no new one.
+	// Retries is the earliest time of the next attempt after a failure. It is absent if a client has
+	// just requested one.
+	Retries *time.Time `json:"retries,omitempty"`
+	// Reason and Detail say why there is no certificate yet, or no new one. Reason is a stable code.
+	Reason string `json:"reason,omitempty"`
 	Detail string `json:"detail,omitempty"`
 }
 

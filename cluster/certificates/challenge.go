@@ -19,7 +19,15 @@ const (
 )
 
 // validationError means that the CA could not validate a name. The order is then useless.
-type validationError struct{ name, detail string }
+type validationError struct {
+	name, detail string
+	// kind is the type of the CA's problem, or "" if it has given none.
+	kind string
+}
+
+func challengeError(a acme.Authorization, p acme.Problem) error {
+	return &validationError{name: a.IdentifierValue(), detail: detailOf(p), kind: p.Type}
+}
 
 func (e *validationError) Error() string { return e.name + ": " + e.detail }
 
@@ -33,14 +41,14 @@ func failureOf(a acme.Authorization) error {
 	for _, c := range a.Challenges {
 		retrying := a.Status == acme.StatusPending && c.Status == acme.StatusProcessing
 		if c.Error != nil && !retrying {
-			return &validationError{a.IdentifierValue(), detailOf(*c.Error)}
+			return challengeError(a, *c.Error)
 		}
 	}
 	if slices.ContainsFunc(a.Challenges, func(c acme.Challenge) bool { return c.Status == acme.StatusInvalid }) {
-		return &validationError{a.IdentifierValue(), "the challenge failed, and the CA gave no reason"}
+		return &validationError{name: a.IdentifierValue(), detail: "the challenge failed, and the CA gave no reason"}
 	}
 	if a.Status != acme.StatusPending {
-		return &validationError{a.IdentifierValue(), "the authorization is " + a.Status}
+		return &validationError{name: a.IdentifierValue(), detail: "the authorization is " + a.Status}
 	}
 	return nil
 }
@@ -99,7 +107,7 @@ func (j *job) await(ctx context.Context, a acme.Authorization, kind string) erro
 		wait.Sleep(ctx, max(pause, j.client.transport.retryAfter))
 	}
 	if c, _ := challengeOf(a, kind); c.Error != nil { // the CA was still retrying
-		return &validationError{a.IdentifierValue(), detailOf(*c.Error)}
+		return challengeError(a, *c.Error)
 	}
 	return fmt.Errorf("%s: the CA did not finish the validation within %v", a.IdentifierValue(), maxAttempt)
 }

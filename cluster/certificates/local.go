@@ -8,6 +8,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/pki"
+	"github.com/org/envoy-control-plane/internal/renewal"
 )
 
 // isLocal reports whether the certificate's issuer is a CA that the cluster runs itself.
@@ -17,15 +18,15 @@ func (in inputs) isLocal() bool { return in.issuer.GetSpec().GetLocal() != nil }
 // valid yet. The log time must agree, or a leader whose clock is behind would replace good ones.
 func (in inputs) isPostdated(st *fsm.State, now time.Time) bool {
 	secret, _ := st.Secret(in.of.Tenant, in.of.Name)
-	signed := in.isLocal() && isIssued(secret, in.of.Progress)
+	signed := in.isLocal() && renewal.IsIssued(secret, in.of.Progress)
 	waitsForRetry := in.of.Progress.GetFailures() > 0
-	return signed && !waitsForRetry && leafIn(secret).GetNotBefore() > max(now.UnixNano(), st.Stamp())
+	return signed && !waitsForRetry && renewal.Leaf(secret).GetNotBefore() > max(now.UnixNano(), st.Stamp())
 }
 
 // sign issues a certificate from a local CA into j.issued, and schedules its renewal. There is no
 // order to resume: if the leader dies before the single write, the next one signs another certificate.
 func (j *job) sign(ctx context.Context) error {
-	if st := j.Cluster.State(); j.Now().Before(nextOrder(st, j.of)) && !j.isPostdated(st, j.Now()) {
+	if st := j.Cluster.State(); j.Now().Before(renewal.NextOrder(st, j.of)) && !j.isPostdated(st, j.Now()) {
 		return nil // a user has just stored another certificate
 	}
 	spec := j.issuer.Spec
@@ -47,8 +48,8 @@ func (j *job) sign(ctx context.Context) error {
 	}
 	j.issued, j.replaces = command, replaces
 	j.progress.AuthorityId, j.progress.Directory = "", "" // of an earlier ACME issuer
-	leaf := leafIn(&fsmpb.Secret{Info: command.Info})
-	j.progress.Next = twoThirds(leaf).UnixNano()
+	leaf := renewal.Leaf(&fsmpb.Secret{Info: command.Info})
+	j.progress.Next = renewal.TwoThirds(leaf).UnixNano()
 	if last {
 		j.progress.Next = leaf.GetNotAfter()
 	}

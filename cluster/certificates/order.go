@@ -21,6 +21,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/renewal"
 )
 
 // maxAttempt is the time limit of one attempt. The next attempt resumes the order.
@@ -51,7 +52,7 @@ func (r *Renewer) work(ctx context.Context, in inputs) error {
 	defer cancel()
 	j := &job{Renewer: r, inputs: in, progress: progressOf(in.of), shared: r.sharedBy(in)}
 	if j.progress.Failures == 0 {
-		j.progress.Detail = "" // the order no longer waits for its challenge route
+		clearProblem(j.progress) // the order no longer waits for its challenge route
 	}
 	err := j.step(attempt)
 	switch {
@@ -78,8 +79,8 @@ func (j *job) fail(ctx context.Context, err error) error {
 	if !waits || p.Failures == 0 {
 		p.Failures++
 	}
-	p.Detail = detailOf(err)
-	pause := retryIn(p.Failures, leafIn(j.secret()), retryAfter, now)
+	p.Detail, p.Reason = detailOf(err), reasonOf(err)
+	pause := retryIn(p.Failures, renewal.Leaf(j.secret()), retryAfter, now)
 	p.Next = now.Add(max(pause, j.zone.retryAfter())).UnixNano()
 	if isPaused {
 		p.Next = paused.until.UnixNano()
@@ -92,7 +93,8 @@ func (j *job) fail(ctx context.Context, err error) error {
 // error, j.progress still has the order, so that the next attempt can download the certificate.
 func (j *job) succeed(ctx context.Context) error {
 	p := proto.CloneOf(j.progress)
-	p.Failures, p.Detail = 0, ""
+	p.Failures = 0
+	clearProblem(p)
 	dropOrder(p)
 	if j.issued == nil {
 		return j.record(ctx, j.inputs, &fsmpb.RecordCertificate{Progress: p})
@@ -118,7 +120,7 @@ func (j *job) step(ctx context.Context) (err error) {
 	if j.client, err = j.clientFor(j.issuer.Spec); err != nil {
 		return err
 	}
-	if j.Now().Before(nextOrder(j.Cluster.State(), j.of)) {
+	if j.Now().Before(renewal.NextOrder(j.Cluster.State(), j.of)) {
 		j.askWhen(ctx)
 		return nil
 	}
@@ -235,7 +237,7 @@ func (j *job) place(ctx context.Context) (acme.Order, crypto.Signer, error) {
 func (j *job) predecessor(secret *fsmpb.Secret) string {
 	wanted := func(name string) bool { return slices.Contains(j.of.Spec.GetNames(), name) }
 	sameCA := j.progress.Directory == "" || j.progress.Directory == j.client.Directory
-	if isIssued(secret, j.progress) && sameCA && slices.ContainsFunc(leafIn(secret).GetDnsNames(), wanted) {
+	if renewal.IsIssued(secret, j.progress) && sameCA && slices.ContainsFunc(renewal.Leaf(secret).GetDnsNames(), wanted) {
 		return j.progress.AuthorityId
 	}
 	return ""
@@ -299,13 +301,13 @@ func (j *job) download(ctx context.Context, order acme.Order, key crypto.Signer)
 	}
 	secret := j.secret()
 	if !bytes.Equal(secret.GetHash(), command.Hash) && j.supersedesOrder(secret) {
-		j.progress.Next = twoThirds(leafIn(secret)).UnixNano()
+		j.progress.Next = renewal.TwoThirds(renewal.Leaf(secret)).UnixNano()
 		return nil
 	}
 	leaf := &fsmpb.Certificate{NotBefore: parsed.NotBefore.UnixNano(), NotAfter: parsed.NotAfter.UnixNano()}
 	j.issued, j.replaces = command, secret.GetVersion()
 	j.progress.AuthorityId, j.progress.Directory = id, j.client.Directory
-	j.progress.Next = twoThirds(leaf).UnixNano()
+	j.progress.Next = renewal.TwoThirds(leaf).UnixNano()
 	if info := chains[0].RenewalInfo; info != nil && info.HasWindow() {
 		j.progress.Next = suggested(info, leaf)
 	}
@@ -316,13 +318,9 @@ func (j *job) download(ctx context.Context, order acme.Order, key crypto.Signer)
 // supersedesOrder reports whether a user has stored a certificate since the order was placed, and
 // it makes the order unnecessary: it is from a CA, covers all names and is not due for renewal.
 func (j *job) supersedesOrder(secret *fsmpb.Secret) bool {
-	leaf, before := leafIn(secret), j.progress.OrderedOver
+	leaf, before := renewal.Leaf(secret), j.progress.OrderedOver
 	if leaf == nil || before == "" || fsm.VersionHash(before) == fsm.VersionHash(secret.Version) {
 		return false
 	}
-	covered := x509.Certificate{DNSNames: leaf.DnsNames}
-	missing := func(name string) bool {
-		return !slices.Contains(leaf.DnsNames, name) && covered.VerifyHostname(name) != nil
-	}
-	return leaf.Subject != leaf.Issuer && j.Now().Before(twoThirds(leaf)) && !slices.ContainsFunc(j.of.Spec.GetNames(), missing)
+	return leaf.Subject != leaf.Issuer && j.Now().Before(renewal.TwoThirds(leaf)) && renewal.Covers(leaf, j.of.Spec.GetNames())
 }

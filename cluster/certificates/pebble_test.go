@@ -321,6 +321,7 @@ func TestFailedProof(t *testing.T) {
 	w.presented = func() { written++ }
 	r, l := start(t, authority, w.proof(), &fsmpb.CertificateSpec{Names: []string{"example.com"}})
 	look(t.Context(), r)
+	l.wantReason(fsmpb.CertificateProgress_DNS)
 	if got := l.progress(); written != 1 || len(w.records) != 0 || !strings.Contains(got.GetDetail(), "TXT") {
 		t.Errorf("%d records were written, left are %v, the state says %v", written, w.records, got)
 	}
@@ -343,6 +344,7 @@ func TestClosedAccount(t *testing.T) {
 	}
 	l.renew()
 	look(t.Context(), r)
+	l.wantReason(fsmpb.CertificateProgress_REFUSED)
 	if got := l.progress().GetDetail(); !strings.Contains(got, "deactivated") {
 		t.Errorf("the next order with the old key: %q", got)
 	}
@@ -541,5 +543,12 @@ func TestUpdatesOfAZone(t *testing.T) {
 	look(t.Context(), lead(l, authority, "10.0.0.0/8"))
 	if got := l.progress().GetDetail(); !strings.Contains(got, "--source-networks") {
 		t.Errorf("the state says %q of a server that is not allowed", got)
+	}
+}
+
+func (l *lone) wantReason(want fsmpb.CertificateProgress_Reason) {
+	l.t.Helper()
+	if p := l.progress(); p.GetReason() != want {
+		l.t.Errorf("the reason for %q is %v, want %v", p.GetDetail(), p.GetReason(), want)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/renewal"
 )
 
 const (
@@ -32,7 +33,7 @@ type purpose int
 
 const (
 	firstOrder purpose = iota
-	renewal
+	dueRenewal
 	// renewalRetry and retry follow a failed attempt, unless a user has asked for them.
 	renewalRetry
 	retry
@@ -53,7 +54,7 @@ type task struct {
 }
 
 func taskOf(st *fsm.State, in inputs, now time.Time) task {
-	order, progress := nextOrder(st, in.of), in.of.GetProgress()
+	order, progress := renewal.NextOrder(st, in.of), in.of.GetProgress()
 	t := task{inputs: in, since: time.Unix(0, in.of.GetAt())}
 	switch {
 	case now.Before(order):
@@ -65,7 +66,7 @@ func taskOf(st *fsm.State, in inputs, now time.Time) task {
 			t.purpose = renewalRetry
 		}
 	case in.isRenewal():
-		t.purpose = renewal
+		t.purpose = dueRenewal
 	}
 	if order.After(t.since) {
 		t.since = order

@@ -13,6 +13,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/renewal"
 )
 
 // CAs limit the registrations and orders of an account. The certificates of one issuer therefore share
@@ -172,7 +173,7 @@ func (j *job) limited(ctx context.Context, oneAtATime bool, request func() error
 	length := min(j.client.retryAfter(), maxSharedPause)
 	switch {
 	case j.isRenewal():
-		due := retryIn(j.progress.Failures+1, leafIn(j.secret()), length, j.Now())
+		due := retryIn(j.progress.Failures+1, renewal.Leaf(j.secret()), length, j.Now())
 		length = min(max(due, pauseAfter(1)), maxSharedPause) + renewalHeadStart
 	case length == 0:
 		j.shared.backoffs.Store(backoffs + 1)
@@ -196,8 +197,11 @@ func (a *sharedAccount) extendPause(p *pausedError) {
 
 func (j *job) exceedsAccountLimit(err error) bool {
 	p, _ := errors.AsType[acme.Problem](err)
-	rateLimited := p.Status == http.StatusTooManyRequests || p.Type == acme.ProblemTypeRateLimited
-	return (rateLimited || j.client.retryAfter() > 0) && !concernsNames(p, j.of.Spec.GetNames())
+	return (isRateLimit(p) || j.client.retryAfter() > 0) && !concernsNames(p, j.of.Spec.GetNames())
+}
+
+func isRateLimit(p acme.Problem) bool {
+	return p.Status == http.StatusTooManyRequests || p.Type == acme.ProblemTypeRateLimited
 }
 
 // concernsNames reports whether a rate limit is one on an order's names. ACME has no field for the scope

@@ -70,6 +70,7 @@ func TestStepCA(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
 	defer cancel()
 	look(ctx, r)
+	l.wantReason(fsmpb.CertificateProgress_DNS)
 	if p := l.progress(); p.GetOrder() != "" || !strings.HasPrefix(p.GetDetail(), "example.com: There was a problem with a DNS query") {
 		t.Fatalf("after a failed validation: %v", p)
 	}

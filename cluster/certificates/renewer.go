@@ -13,6 +13,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/outbound"
+	"github.com/org/envoy-control-plane/internal/renewal"
 	"github.com/org/envoy-control-plane/internal/wait"
 )
 
@@ -182,7 +183,7 @@ func (r *Renewer) pauseAfterEnded() time.Duration {
 		if inputsOf(st, c).isPostdated(st, now) {
 			return 0
 		}
-		pause = min(pause, nextOrder(st, c).Sub(now), r.nextQuestion(st, c).Sub(now))
+		pause = min(pause, renewal.NextOrder(st, c).Sub(now), r.nextQuestion(st, c).Sub(now))
 	}
 	return max(pause, 0)
 }
@@ -251,7 +252,7 @@ func (r *Renewer) due(ctx context.Context, st *fsm.State) (due []inputs, pause t
 		routes := sync.OnceValue(func() *gate { return newGate(r.Cluster, st, t.GetName()) })
 		for c := range st.Certificates(t.GetName(), "") {
 			r.examined++
-			in, order, ask := inputsOf(st, c), nextOrder(st, c), r.nextQuestion(st, c)
+			in, order, ask := inputsOf(st, c), renewal.NextOrder(st, c), r.nextQuestion(st, c)
 			switch {
 			case r.isRunning(c): // its end schedules the next attempt
 			case in.isPostdated(st, now):
@@ -289,7 +290,7 @@ func (r *Renewer) reportObstacle(ctx context.Context, in inputs, o *obstacle, no
 		return false
 	}
 	progress := progressOf(in.of)
-	progress.Detail = o.detail
+	progress.Detail, progress.Reason = o.detail, fsmpb.CertificateProgress_NO_CHALLENGE_ROUTE
 	return r.record(ctx, in, &fsmpb.RecordCertificate{Progress: progress}) == nil // an error is logged
 }
 

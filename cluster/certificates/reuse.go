@@ -11,6 +11,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/renewal"
 )
 
 // Deleting a managed certificate keeps its secret. If it is then created again, that secret is reused,
@@ -27,7 +28,7 @@ func mayReuse(st *fsm.State, c *fsmpb.ManagedCertificate) bool {
 	for past := range st.PastSecrets(c.GetTenant(), c.GetName()) { // changing the fleets also changes the author
 		ordered = ordered || past.GetSecret().GetBy() == fsm.ByCertificates && bytes.Equal(past.Secret.Hash, secret.GetHash())
 	}
-	return ordered && slices.Equal(slices.Sorted(slices.Values(leafIn(secret).GetDnsNames())), slices.Sorted(slices.Values(c.Spec.Names)))
+	return ordered && slices.Equal(slices.Sorted(slices.Values(renewal.Leaf(secret).GetDnsNames())), slices.Sorted(slices.Values(c.Spec.Names)))
 }
 
 // reuse schedules the renewal of the stored certificate, if the issuer's CA has renewal information for
@@ -48,7 +49,7 @@ func (j *job) reuse(ctx context.Context) {
 	}
 	j.askLater(&info)
 	j.progress.Version, j.progress.AuthorityId, j.progress.Directory = secret.Version, id, j.client.Directory
-	j.progress.Next = suggested(&info, leafIn(secret))
+	j.progress.Next = suggested(&info, renewal.Leaf(secret))
 }
 
 // openLeaf returns the first certificate in a secret, or nil. The public part lacks its CA's key ID.

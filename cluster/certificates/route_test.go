@@ -129,6 +129,9 @@ func (g *gateTest) pass(name string) (ordered bool, detail string, pause time.Du
 		ordered = ordered || in.of.GetName() == name
 	}
 	c, _ := g.state.Certificate("default", name)
+	if p := c.GetProgress(); p.GetDetail() != "" && p.GetReason() != fsmpb.CertificateProgress_NO_CHALLENGE_ROUTE {
+		g.t.Errorf("the reason for %q is %v", p.GetDetail(), p.GetReason())
+	}
 	return ordered, c.GetProgress().GetDetail(), pause
 }
 

@@ -14,47 +14,12 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/renewal"
 )
 
 // askAgain is the interval between requests for renewal information (ARI, RFC 9773), unless the CA
 // sets another.
 const askAgain = 6 * time.Hour
-
-// isIssued reports whether a secret holds the certificate from the last order. It compares the
-// content, because changing the secret's fleets also changes its version.
-func isIssued(secret *fsmpb.Secret, p *fsmpb.CertificateProgress) bool {
-	return secret != nil && fsm.VersionHash(secret.Version) == fsm.VersionHash(p.GetVersion())
-}
-
-// leafIn returns the leaf certificate of a secret, or nil.
-func leafIn(secret *fsmpb.Secret) *fsmpb.Certificate {
-	if chain := secret.GetInfo().GetCertificates(); len(chain) > 0 {
-		return chain[0]
-	}
-	return nil
-}
-
-// nextOrder returns when the next certificate should be ordered.
-func nextOrder(st *fsm.State, c *fsmpb.ManagedCertificate) time.Time {
-	p := c.GetProgress()
-	next := time.Unix(0, p.GetNext())
-	if p.GetOrder() != "" || p.GetFailures() > 0 || p.GetNext() == 0 {
-		return next
-	}
-	secret, ok := st.Secret(c.GetTenant(), c.GetName())
-	if !ok {
-		return time.Time{}
-	}
-	if leaf := leafIn(secret); leaf != nil && !isIssued(secret, p) { // a user has stored another one
-		return twoThirds(leaf)
-	}
-	return next
-}
-
-// twoThirds returns when a third of a certificate's lifetime remains.
-func twoThirds(leaf *fsmpb.Certificate) time.Time {
-	return time.Unix(0, leaf.GetNotAfter()-(leaf.GetNotAfter()-leaf.GetNotBefore())/3)
-}
 
 // suggested returns the renewal time that the CA suggests, but leaves a tenth of the lifetime for
 // retries.
@@ -95,7 +60,7 @@ func (r *Renewer) nextQuestion(st *fsm.State, c *fsmpb.ManagedCertificate) time.
 		return r.Now().Add(askAgain) // there is nobody to ask
 	}
 	secret, _ := st.Secret(c.GetTenant(), c.GetName())
-	if p := c.GetProgress(); p.GetFailures() > 0 || p.GetOrder() != "" || !isIssued(secret, p) {
+	if p := c.GetProgress(); p.GetFailures() > 0 || p.GetOrder() != "" || !renewal.IsIssued(secret, p) {
 		return r.Now().Add(askAgain) // an attempt is pending, or the CA does not know the certificate
 	}
 	r.mu.Lock()
@@ -126,7 +91,7 @@ func (j *job) askWhen(ctx context.Context) {
 		return
 	}
 	j.askLater(&info)
-	next, leaf := time.Unix(0, j.progress.Next), leafIn(j.secret())
+	next, leaf := time.Unix(0, j.progress.Next), renewal.Leaf(j.secret())
 	if leaf != nil && (next.Before(info.SuggestedWindow.Start) || next.After(info.SuggestedWindow.End)) {
 		j.progress.Next = suggested(&info, leaf)
 	}

@@ -35,6 +35,13 @@ func TestIssuersAndCertificates(t *testing.T) {
 		t.Errorf("the certificate is now %+v", x)
 	}
 	ecpctl(t, s, "", "certificates", "list").exits(cli.ExitDone).prints("NAME", "shop  shop.example.com,www.example.com  -", "ordering")
+	for state, want := range map[string]int{"ordering": 1, "failing": 0} {
+		r := ecpctl(t, s, "", "certificates", "list", "--state", state, "-o", "json").exits(cli.ExitDone)
+		if got := len(decode[wire.List[wire.ManagedCertificate]](r).Items); got != want {
+			t.Errorf("%d certificates are %s, want %d", got, state, want)
+		}
+	}
+	ecpctl(t, s, "", "certificates", "list", "--state", "broken").exits(cli.ExitFailed).complains("ordering, valid, failing")
 	ecpctl(t, s, "", "certificates", "renew", "shop").exits(cli.ExitDone).prints("certificate shop is being renewed")
 	ecpctl(t, s, "", "certificates", "put", "shop", "--wait=1ms").exits(cli.ExitWait).complains("was not issued after 1ms")
 	ecpctl(t, s, "", "issuers", "delete", "le").exits(cli.ExitFailed).complains("in_use")

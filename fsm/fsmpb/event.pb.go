@@ -126,6 +126,7 @@ type Event struct {
 	//	*Event_CertificatePut
 	//	*Event_CertificateDeleted
 	//	*Event_CertificateFailed
+	//	*Event_CertificateIssued
 	//	*Event_SourcePut
 	//	*Event_SourceDeleted
 	//	*Event_SourceReleased
@@ -550,6 +551,15 @@ func (x *Event) GetCertificateFailed() *CertificateFailed {
 	return nil
 }
 
+func (x *Event) GetCertificateIssued() *CertificateIssued {
+	if x != nil {
+		if x, ok := x.Data.(*Event_CertificateIssued); ok {
+			return x.CertificateIssued
+		}
+	}
+	return nil
+}
+
 func (x *Event) GetSourcePut() *SourcePut {
 	if x != nil {
 		if x, ok := x.Data.(*Event_SourcePut); ok {
@@ -918,6 +928,10 @@ type Event_CertificateFailed struct {
 	CertificateFailed *CertificateFailed `protobuf:"bytes,58,opt,name=certificate_failed,json=certificateFailed,proto3,oneof"`
 }
 
+type Event_CertificateIssued struct {
+	CertificateIssued *CertificateIssued `protobuf:"bytes,91,opt,name=certificate_issued,json=certificateIssued,proto3,oneof"`
+}
+
 type Event_SourcePut struct {
 	SourcePut *SourcePut `protobuf:"bytes,59,opt,name=source_put,json=sourcePut,proto3,oneof"`
 }
@@ -1084,6 +1098,8 @@ func (*Event_CertificatePut) isEvent_Data() {}
 func (*Event_CertificateDeleted) isEvent_Data() {}
 
 func (*Event_CertificateFailed) isEvent_Data() {}
+
+func (*Event_CertificateIssued) isEvent_Data() {}
 
 func (*Event_SourcePut) isEvent_Data() {}
 
@@ -2918,9 +2934,11 @@ func (x *CertificateDeleted) GetName() string {
 
 // A certificate was not issued or renewed, for another reason than before.
 type CertificateFailed struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Detail        string                 `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Detail string                 `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
+	// From LevelSiteVersions on.
+	Reason        CertificateProgress_Reason `protobuf:"varint,3,opt,name=reason,proto3,enum=ecp.fsm.v1.CertificateProgress_Reason" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2969,6 +2987,75 @@ func (x *CertificateFailed) GetDetail() string {
 	return ""
 }
 
+func (x *CertificateFailed) GetReason() CertificateProgress_Reason {
+	if x != nil {
+		return x.Reason
+	}
+	return CertificateProgress_REASON_UNSPECIFIED
+}
+
+// The leader has stored a new or renewed certificate. From LevelSiteVersions on.
+type CertificateIssued struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Names []string               `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
+	// Nanoseconds since the Unix epoch.
+	NotAfter      int64 `protobuf:"varint,3,opt,name=not_after,json=notAfter,proto3" json:"not_after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CertificateIssued) Reset() {
+	*x = CertificateIssued{}
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CertificateIssued) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CertificateIssued) ProtoMessage() {}
+
+func (x *CertificateIssued) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CertificateIssued.ProtoReflect.Descriptor instead.
+func (*CertificateIssued) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *CertificateIssued) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CertificateIssued) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *CertificateIssued) GetNotAfter() int64 {
+	if x != nil {
+		return x.NotAfter
+	}
+	return 0
+}
+
 type SourcePut struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -2982,7 +3069,7 @@ type SourcePut struct {
 
 func (x *SourcePut) Reset() {
 	*x = SourcePut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2994,7 +3081,7 @@ func (x *SourcePut) String() string {
 func (*SourcePut) ProtoMessage() {}
 
 func (x *SourcePut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3007,7 +3094,7 @@ func (x *SourcePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourcePut.ProtoReflect.Descriptor instead.
 func (*SourcePut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SourcePut) GetName() string {
@@ -3047,7 +3134,7 @@ type SourceDeleted struct {
 
 func (x *SourceDeleted) Reset() {
 	*x = SourceDeleted{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3059,7 +3146,7 @@ func (x *SourceDeleted) String() string {
 func (*SourceDeleted) ProtoMessage() {}
 
 func (x *SourceDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3072,7 +3159,7 @@ func (x *SourceDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceDeleted.ProtoReflect.Descriptor instead.
 func (*SourceDeleted) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SourceDeleted) GetName() string {
@@ -3091,7 +3178,7 @@ type SourceReleased struct {
 
 func (x *SourceReleased) Reset() {
 	*x = SourceReleased{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3103,7 +3190,7 @@ func (x *SourceReleased) String() string {
 func (*SourceReleased) ProtoMessage() {}
 
 func (x *SourceReleased) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3116,7 +3203,7 @@ func (x *SourceReleased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceReleased.ProtoReflect.Descriptor instead.
 func (*SourceReleased) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SourceReleased) GetName() string {
@@ -3136,7 +3223,7 @@ type EndpointsDiscovered struct {
 
 func (x *EndpointsDiscovered) Reset() {
 	*x = EndpointsDiscovered{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3148,7 +3235,7 @@ func (x *EndpointsDiscovered) String() string {
 func (*EndpointsDiscovered) ProtoMessage() {}
 
 func (x *EndpointsDiscovered) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3161,7 +3248,7 @@ func (x *EndpointsDiscovered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndpointsDiscovered.ProtoReflect.Descriptor instead.
 func (*EndpointsDiscovered) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{37}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *EndpointsDiscovered) GetSource() string {
@@ -3189,7 +3276,7 @@ type DiscoveredService struct {
 
 func (x *DiscoveredService) Reset() {
 	*x = DiscoveredService{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3201,7 +3288,7 @@ func (x *DiscoveredService) String() string {
 func (*DiscoveredService) ProtoMessage() {}
 
 func (x *DiscoveredService) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3214,7 +3301,7 @@ func (x *DiscoveredService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoveredService.ProtoReflect.Descriptor instead.
 func (*DiscoveredService) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DiscoveredService) GetService() string {
@@ -3245,7 +3332,7 @@ type SourceChanged struct {
 
 func (x *SourceChanged) Reset() {
 	*x = SourceChanged{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3257,7 +3344,7 @@ func (x *SourceChanged) String() string {
 func (*SourceChanged) ProtoMessage() {}
 
 func (x *SourceChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3270,7 +3357,7 @@ func (x *SourceChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceChanged.ProtoReflect.Descriptor instead.
 func (*SourceChanged) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SourceChanged) GetName() string {
@@ -3315,7 +3402,7 @@ type BindingPut struct {
 
 func (x *BindingPut) Reset() {
 	*x = BindingPut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3327,7 +3414,7 @@ func (x *BindingPut) String() string {
 func (*BindingPut) ProtoMessage() {}
 
 func (x *BindingPut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3340,7 +3427,7 @@ func (x *BindingPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindingPut.ProtoReflect.Descriptor instead.
 func (*BindingPut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *BindingPut) GetName() string {
@@ -3395,7 +3482,7 @@ type BindingDeleted struct {
 
 func (x *BindingDeleted) Reset() {
 	*x = BindingDeleted{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3407,7 +3494,7 @@ func (x *BindingDeleted) String() string {
 func (*BindingDeleted) ProtoMessage() {}
 
 func (x *BindingDeleted) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3420,7 +3507,7 @@ func (x *BindingDeleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindingDeleted.ProtoReflect.Descriptor instead.
 func (*BindingDeleted) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *BindingDeleted) GetName() string {
@@ -3452,7 +3539,7 @@ type PreviousGrant struct {
 
 func (x *PreviousGrant) Reset() {
 	*x = PreviousGrant{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3464,7 +3551,7 @@ func (x *PreviousGrant) String() string {
 func (*PreviousGrant) ProtoMessage() {}
 
 func (x *PreviousGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3477,7 +3564,7 @@ func (x *PreviousGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviousGrant.ProtoReflect.Descriptor instead.
 func (*PreviousGrant) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PreviousGrant) GetGrant() *Grant {
@@ -3520,7 +3607,7 @@ type TokenPut struct {
 
 func (x *TokenPut) Reset() {
 	*x = TokenPut{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3532,7 +3619,7 @@ func (x *TokenPut) String() string {
 func (*TokenPut) ProtoMessage() {}
 
 func (x *TokenPut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3545,7 +3632,7 @@ func (x *TokenPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenPut.ProtoReflect.Descriptor instead.
 func (*TokenPut) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{43}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TokenPut) GetName() string {
@@ -3592,7 +3679,7 @@ type TokenRevoked struct {
 
 func (x *TokenRevoked) Reset() {
 	*x = TokenRevoked{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3604,7 +3691,7 @@ func (x *TokenRevoked) String() string {
 func (*TokenRevoked) ProtoMessage() {}
 
 func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3617,7 +3704,7 @@ func (x *TokenRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRevoked.ProtoReflect.Descriptor instead.
 func (*TokenRevoked) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{44}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *TokenRevoked) GetName() string {
@@ -3666,7 +3753,7 @@ type CertificateRevoked struct {
 
 func (x *CertificateRevoked) Reset() {
 	*x = CertificateRevoked{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3678,7 +3765,7 @@ func (x *CertificateRevoked) String() string {
 func (*CertificateRevoked) ProtoMessage() {}
 
 func (x *CertificateRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3691,7 +3778,7 @@ func (x *CertificateRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateRevoked.ProtoReflect.Descriptor instead.
 func (*CertificateRevoked) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{45}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CertificateRevoked) GetFingerprint() string {
@@ -3735,7 +3822,7 @@ type RolloutMoved struct {
 
 func (x *RolloutMoved) Reset() {
 	*x = RolloutMoved{}
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3747,7 +3834,7 @@ func (x *RolloutMoved) String() string {
 func (*RolloutMoved) ProtoMessage() {}
 
 func (x *RolloutMoved) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_event_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_event_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3760,7 +3847,7 @@ func (x *RolloutMoved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutMoved.ProtoReflect.Descriptor instead.
 func (*RolloutMoved) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{46}
+	return file_fsm_fsmpb_event_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RolloutMoved) GetFrom() uint64 {
@@ -3824,7 +3911,7 @@ var File_fsm_fsmpb_event_proto protoreflect.FileDescriptor
 const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\n" +
 	"\x15fsm/fsmpb/event.proto\x12\n" +
-	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x15fsm/fsmpb/state.proto\x1a\x17fsm/fsmpb/upgrade.proto\"\xd0 \n" +
+	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x15fsm/fsmpb/state.proto\x1a\x17fsm/fsmpb/upgrade.proto\"\xa0!\n" +
 	"\x05Event\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1d\n" +
 	"\n" +
@@ -3873,7 +3960,8 @@ const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\x0eissuer_deleted\x187 \x01(\v2\x19.ecp.fsm.v1.IssuerDeletedH\x00R\rissuerDeleted\x12E\n" +
 	"\x0fcertificate_put\x188 \x01(\v2\x1a.ecp.fsm.v1.CertificatePutH\x00R\x0ecertificatePut\x12Q\n" +
 	"\x13certificate_deleted\x189 \x01(\v2\x1e.ecp.fsm.v1.CertificateDeletedH\x00R\x12certificateDeleted\x12N\n" +
-	"\x12certificate_failed\x18: \x01(\v2\x1d.ecp.fsm.v1.CertificateFailedH\x00R\x11certificateFailed\x126\n" +
+	"\x12certificate_failed\x18: \x01(\v2\x1d.ecp.fsm.v1.CertificateFailedH\x00R\x11certificateFailed\x12N\n" +
+	"\x12certificate_issued\x18[ \x01(\v2\x1d.ecp.fsm.v1.CertificateIssuedH\x00R\x11certificateIssued\x126\n" +
 	"\n" +
 	"source_put\x18; \x01(\v2\x15.ecp.fsm.v1.SourcePutH\x00R\tsourcePut\x12B\n" +
 	"\x0esource_deleted\x18B \x01(\v2\x19.ecp.fsm.v1.SourceDeletedH\x00R\rsourceDeleted\x12E\n" +
@@ -4027,10 +4115,15 @@ const file_fsm_fsmpb_event_proto_rawDesc = "" +
 	"\x05names\x18\x02 \x03(\tR\x05names\x12\x16\n" +
 	"\x06issuer\x18\x03 \x01(\tR\x06issuer\"(\n" +
 	"\x12CertificateDeleted\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"?\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x7f\n" +
 	"\x11CertificateFailed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06detail\x18\x02 \x01(\tR\x06detail\"i\n" +
+	"\x06detail\x18\x02 \x01(\tR\x06detail\x12>\n" +
+	"\x06reason\x18\x03 \x01(\x0e2&.ecp.fsm.v1.CertificateProgress.ReasonR\x06reason\"Z\n" +
+	"\x11CertificateIssued\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05names\x18\x02 \x03(\tR\x05names\x12\x1b\n" +
+	"\tnot_after\x18\x03 \x01(\x03R\bnotAfter\"i\n" +
 	"\tSourcePut\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
@@ -4110,86 +4203,88 @@ func file_fsm_fsmpb_event_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_fsmpb_event_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_fsm_fsmpb_event_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_fsm_fsmpb_event_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_fsm_fsmpb_event_proto_goTypes = []any{
-	(Approval)(0),               // 0: ecp.fsm.v1.Approval
-	(*Event)(nil),               // 1: ecp.fsm.v1.Event
-	(*ClusterInitialized)(nil),  // 2: ecp.fsm.v1.ClusterInitialized
-	(*TenantPut)(nil),           // 3: ecp.fsm.v1.TenantPut
-	(*TenantDeleted)(nil),       // 4: ecp.fsm.v1.TenantDeleted
-	(*FleetPut)(nil),            // 5: ecp.fsm.v1.FleetPut
-	(*FleetDeleted)(nil),        // 6: ecp.fsm.v1.FleetDeleted
-	(*RevisionCreated)(nil),     // 7: ecp.fsm.v1.RevisionCreated
-	(*EndpointsPut)(nil),        // 8: ecp.fsm.v1.EndpointsPut
-	(*EndpointsDeleted)(nil),    // 9: ecp.fsm.v1.EndpointsDeleted
-	(*SecretsResealed)(nil),     // 10: ecp.fsm.v1.SecretsResealed
-	(*SecretPut)(nil),           // 11: ecp.fsm.v1.SecretPut
-	(*SecretDeleted)(nil),       // 12: ecp.fsm.v1.SecretDeleted
-	(*ProxyConnected)(nil),      // 13: ecp.fsm.v1.ProxyConnected
-	(*ProxyDisconnected)(nil),   // 14: ecp.fsm.v1.ProxyDisconnected
-	(*ProxyRejected)(nil),       // 15: ecp.fsm.v1.ProxyRejected
-	(*ProxyRecovered)(nil),      // 16: ecp.fsm.v1.ProxyRecovered
-	(*ProxyDeleted)(nil),        // 17: ecp.fsm.v1.ProxyDeleted
-	(*ProxiesRetired)(nil),      // 18: ecp.fsm.v1.ProxiesRetired
-	(*ProxyCollapsed)(nil),      // 19: ecp.fsm.v1.ProxyCollapsed
-	(*ArchiveConfigured)(nil),   // 20: ecp.fsm.v1.ArchiveConfigured
-	(*StateRestored)(nil),       // 21: ecp.fsm.v1.StateRestored
-	(*StateReverted)(nil),       // 22: ecp.fsm.v1.StateReverted
-	(*ReadOnlySet)(nil),         // 23: ecp.fsm.v1.ReadOnlySet
-	(*TimeRewound)(nil),         // 24: ecp.fsm.v1.TimeRewound
-	(*LevelRaised)(nil),         // 25: ecp.fsm.v1.LevelRaised
-	(*MemberChanged)(nil),       // 26: ecp.fsm.v1.MemberChanged
-	(*LeaderElected)(nil),       // 27: ecp.fsm.v1.LeaderElected
-	(*BudgetSet)(nil),           // 28: ecp.fsm.v1.BudgetSet
-	(*AccountPut)(nil),          // 29: ecp.fsm.v1.AccountPut
-	(*IssuerPut)(nil),           // 30: ecp.fsm.v1.IssuerPut
-	(*IssuerDeleted)(nil),       // 31: ecp.fsm.v1.IssuerDeleted
-	(*CertificatePut)(nil),      // 32: ecp.fsm.v1.CertificatePut
-	(*CertificateDeleted)(nil),  // 33: ecp.fsm.v1.CertificateDeleted
-	(*CertificateFailed)(nil),   // 34: ecp.fsm.v1.CertificateFailed
-	(*SourcePut)(nil),           // 35: ecp.fsm.v1.SourcePut
-	(*SourceDeleted)(nil),       // 36: ecp.fsm.v1.SourceDeleted
-	(*SourceReleased)(nil),      // 37: ecp.fsm.v1.SourceReleased
-	(*EndpointsDiscovered)(nil), // 38: ecp.fsm.v1.EndpointsDiscovered
-	(*DiscoveredService)(nil),   // 39: ecp.fsm.v1.DiscoveredService
-	(*SourceChanged)(nil),       // 40: ecp.fsm.v1.SourceChanged
-	(*BindingPut)(nil),          // 41: ecp.fsm.v1.BindingPut
-	(*BindingDeleted)(nil),      // 42: ecp.fsm.v1.BindingDeleted
-	(*PreviousGrant)(nil),       // 43: ecp.fsm.v1.PreviousGrant
-	(*TokenPut)(nil),            // 44: ecp.fsm.v1.TokenPut
-	(*TokenRevoked)(nil),        // 45: ecp.fsm.v1.TokenRevoked
-	(*CertificateRevoked)(nil),  // 46: ecp.fsm.v1.CertificateRevoked
-	(*RolloutMoved)(nil),        // 47: ecp.fsm.v1.RolloutMoved
-	nil,                         // 48: ecp.fsm.v1.TenantPut.LabelsEntry
-	nil,                         // 49: ecp.fsm.v1.FleetPut.LabelsEntry
-	nil,                         // 50: ecp.fsm.v1.ProxyConnected.LabelsEntry
-	(*Origin)(nil),              // 51: ecp.fsm.v1.Origin
-	(*JoinTokenPut)(nil),        // 52: ecp.fsm.v1.JoinTokenPut
-	(*JoinTokenRevoked)(nil),    // 53: ecp.fsm.v1.JoinTokenRevoked
-	(*AgentJoined)(nil),         // 54: ecp.fsm.v1.AgentJoined
-	(*AgentRemoved)(nil),        // 55: ecp.fsm.v1.AgentRemoved
-	(*AgentDrained)(nil),        // 56: ecp.fsm.v1.AgentDrained
-	(*ProxyCrashed)(nil),        // 57: ecp.fsm.v1.ProxyCrashed
-	(*InvitationRedeemed)(nil),  // 58: ecp.fsm.v1.InvitationRedeemed
-	(*UpgradeMoved)(nil),        // 59: ecp.fsm.v1.UpgradeMoved
-	(*Convergence)(nil),         // 60: ecp.fsm.v1.Convergence
-	(*Resource)(nil),            // 61: ecp.fsm.v1.Resource
-	(*Identity)(nil),            // 62: ecp.fsm.v1.Identity
-	(*FleetSettings)(nil),       // 63: ecp.fsm.v1.FleetSettings
-	(*Change)(nil),              // 64: ecp.fsm.v1.Change
-	(*SecretInfo)(nil),          // 65: ecp.fsm.v1.SecretInfo
-	(*Stream)(nil),              // 66: ecp.fsm.v1.Stream
-	(*Locality)(nil),            // 67: ecp.fsm.v1.Locality
-	(*Rejection)(nil),           // 68: ecp.fsm.v1.Rejection
-	(*ArchiveSettings)(nil),     // 69: ecp.fsm.v1.ArchiveSettings
-	(Member_Role)(0),            // 70: ecp.fsm.v1.Member.Role
-	(SourceStatus_State)(0),     // 71: ecp.fsm.v1.SourceStatus.State
-	(*SourceServiceStatus)(nil), // 72: ecp.fsm.v1.SourceServiceStatus
-	(*Grant)(nil),               // 73: ecp.fsm.v1.Grant
-	(Rollout_State)(0),          // 74: ecp.fsm.v1.Rollout.State
+	(Approval)(0),                   // 0: ecp.fsm.v1.Approval
+	(*Event)(nil),                   // 1: ecp.fsm.v1.Event
+	(*ClusterInitialized)(nil),      // 2: ecp.fsm.v1.ClusterInitialized
+	(*TenantPut)(nil),               // 3: ecp.fsm.v1.TenantPut
+	(*TenantDeleted)(nil),           // 4: ecp.fsm.v1.TenantDeleted
+	(*FleetPut)(nil),                // 5: ecp.fsm.v1.FleetPut
+	(*FleetDeleted)(nil),            // 6: ecp.fsm.v1.FleetDeleted
+	(*RevisionCreated)(nil),         // 7: ecp.fsm.v1.RevisionCreated
+	(*EndpointsPut)(nil),            // 8: ecp.fsm.v1.EndpointsPut
+	(*EndpointsDeleted)(nil),        // 9: ecp.fsm.v1.EndpointsDeleted
+	(*SecretsResealed)(nil),         // 10: ecp.fsm.v1.SecretsResealed
+	(*SecretPut)(nil),               // 11: ecp.fsm.v1.SecretPut
+	(*SecretDeleted)(nil),           // 12: ecp.fsm.v1.SecretDeleted
+	(*ProxyConnected)(nil),          // 13: ecp.fsm.v1.ProxyConnected
+	(*ProxyDisconnected)(nil),       // 14: ecp.fsm.v1.ProxyDisconnected
+	(*ProxyRejected)(nil),           // 15: ecp.fsm.v1.ProxyRejected
+	(*ProxyRecovered)(nil),          // 16: ecp.fsm.v1.ProxyRecovered
+	(*ProxyDeleted)(nil),            // 17: ecp.fsm.v1.ProxyDeleted
+	(*ProxiesRetired)(nil),          // 18: ecp.fsm.v1.ProxiesRetired
+	(*ProxyCollapsed)(nil),          // 19: ecp.fsm.v1.ProxyCollapsed
+	(*ArchiveConfigured)(nil),       // 20: ecp.fsm.v1.ArchiveConfigured
+	(*StateRestored)(nil),           // 21: ecp.fsm.v1.StateRestored
+	(*StateReverted)(nil),           // 22: ecp.fsm.v1.StateReverted
+	(*ReadOnlySet)(nil),             // 23: ecp.fsm.v1.ReadOnlySet
+	(*TimeRewound)(nil),             // 24: ecp.fsm.v1.TimeRewound
+	(*LevelRaised)(nil),             // 25: ecp.fsm.v1.LevelRaised
+	(*MemberChanged)(nil),           // 26: ecp.fsm.v1.MemberChanged
+	(*LeaderElected)(nil),           // 27: ecp.fsm.v1.LeaderElected
+	(*BudgetSet)(nil),               // 28: ecp.fsm.v1.BudgetSet
+	(*AccountPut)(nil),              // 29: ecp.fsm.v1.AccountPut
+	(*IssuerPut)(nil),               // 30: ecp.fsm.v1.IssuerPut
+	(*IssuerDeleted)(nil),           // 31: ecp.fsm.v1.IssuerDeleted
+	(*CertificatePut)(nil),          // 32: ecp.fsm.v1.CertificatePut
+	(*CertificateDeleted)(nil),      // 33: ecp.fsm.v1.CertificateDeleted
+	(*CertificateFailed)(nil),       // 34: ecp.fsm.v1.CertificateFailed
+	(*CertificateIssued)(nil),       // 35: ecp.fsm.v1.CertificateIssued
+	(*SourcePut)(nil),               // 36: ecp.fsm.v1.SourcePut
+	(*SourceDeleted)(nil),           // 37: ecp.fsm.v1.SourceDeleted
+	(*SourceReleased)(nil),          // 38: ecp.fsm.v1.SourceReleased
+	(*EndpointsDiscovered)(nil),     // 39: ecp.fsm.v1.EndpointsDiscovered
+	(*DiscoveredService)(nil),       // 40: ecp.fsm.v1.DiscoveredService
+	(*SourceChanged)(nil),           // 41: ecp.fsm.v1.SourceChanged
+	(*BindingPut)(nil),              // 42: ecp.fsm.v1.BindingPut
+	(*BindingDeleted)(nil),          // 43: ecp.fsm.v1.BindingDeleted
+	(*PreviousGrant)(nil),           // 44: ecp.fsm.v1.PreviousGrant
+	(*TokenPut)(nil),                // 45: ecp.fsm.v1.TokenPut
+	(*TokenRevoked)(nil),            // 46: ecp.fsm.v1.TokenRevoked
+	(*CertificateRevoked)(nil),      // 47: ecp.fsm.v1.CertificateRevoked
+	(*RolloutMoved)(nil),            // 48: ecp.fsm.v1.RolloutMoved
+	nil,                             // 49: ecp.fsm.v1.TenantPut.LabelsEntry
+	nil,                             // 50: ecp.fsm.v1.FleetPut.LabelsEntry
+	nil,                             // 51: ecp.fsm.v1.ProxyConnected.LabelsEntry
+	(*Origin)(nil),                  // 52: ecp.fsm.v1.Origin
+	(*JoinTokenPut)(nil),            // 53: ecp.fsm.v1.JoinTokenPut
+	(*JoinTokenRevoked)(nil),        // 54: ecp.fsm.v1.JoinTokenRevoked
+	(*AgentJoined)(nil),             // 55: ecp.fsm.v1.AgentJoined
+	(*AgentRemoved)(nil),            // 56: ecp.fsm.v1.AgentRemoved
+	(*AgentDrained)(nil),            // 57: ecp.fsm.v1.AgentDrained
+	(*ProxyCrashed)(nil),            // 58: ecp.fsm.v1.ProxyCrashed
+	(*InvitationRedeemed)(nil),      // 59: ecp.fsm.v1.InvitationRedeemed
+	(*UpgradeMoved)(nil),            // 60: ecp.fsm.v1.UpgradeMoved
+	(*Convergence)(nil),             // 61: ecp.fsm.v1.Convergence
+	(*Resource)(nil),                // 62: ecp.fsm.v1.Resource
+	(*Identity)(nil),                // 63: ecp.fsm.v1.Identity
+	(*FleetSettings)(nil),           // 64: ecp.fsm.v1.FleetSettings
+	(*Change)(nil),                  // 65: ecp.fsm.v1.Change
+	(*SecretInfo)(nil),              // 66: ecp.fsm.v1.SecretInfo
+	(*Stream)(nil),                  // 67: ecp.fsm.v1.Stream
+	(*Locality)(nil),                // 68: ecp.fsm.v1.Locality
+	(*Rejection)(nil),               // 69: ecp.fsm.v1.Rejection
+	(*ArchiveSettings)(nil),         // 70: ecp.fsm.v1.ArchiveSettings
+	(Member_Role)(0),                // 71: ecp.fsm.v1.Member.Role
+	(CertificateProgress_Reason)(0), // 72: ecp.fsm.v1.CertificateProgress.Reason
+	(SourceStatus_State)(0),         // 73: ecp.fsm.v1.SourceStatus.State
+	(*SourceServiceStatus)(nil),     // 74: ecp.fsm.v1.SourceServiceStatus
+	(*Grant)(nil),                   // 75: ecp.fsm.v1.Grant
+	(Rollout_State)(0),              // 76: ecp.fsm.v1.Rollout.State
 }
 var file_fsm_fsmpb_event_proto_depIdxs = []int32{
-	51, // 0: ecp.fsm.v1.Event.origin:type_name -> ecp.fsm.v1.Origin
+	52, // 0: ecp.fsm.v1.Event.origin:type_name -> ecp.fsm.v1.Origin
 	2,  // 1: ecp.fsm.v1.Event.cluster_initialized:type_name -> ecp.fsm.v1.ClusterInitialized
 	3,  // 2: ecp.fsm.v1.Event.tenant_put:type_name -> ecp.fsm.v1.TenantPut
 	4,  // 3: ecp.fsm.v1.Event.tenant_deleted:type_name -> ecp.fsm.v1.TenantDeleted
@@ -4211,78 +4306,80 @@ var file_fsm_fsmpb_event_proto_depIdxs = []int32{
 	21, // 19: ecp.fsm.v1.Event.state_restored:type_name -> ecp.fsm.v1.StateRestored
 	22, // 20: ecp.fsm.v1.Event.state_reverted:type_name -> ecp.fsm.v1.StateReverted
 	28, // 21: ecp.fsm.v1.Event.budget_set:type_name -> ecp.fsm.v1.BudgetSet
-	41, // 22: ecp.fsm.v1.Event.binding_put:type_name -> ecp.fsm.v1.BindingPut
-	42, // 23: ecp.fsm.v1.Event.binding_deleted:type_name -> ecp.fsm.v1.BindingDeleted
-	44, // 24: ecp.fsm.v1.Event.token_put:type_name -> ecp.fsm.v1.TokenPut
-	45, // 25: ecp.fsm.v1.Event.token_revoked:type_name -> ecp.fsm.v1.TokenRevoked
-	46, // 26: ecp.fsm.v1.Event.certificate_revoked:type_name -> ecp.fsm.v1.CertificateRevoked
-	47, // 27: ecp.fsm.v1.Event.rollout_moved:type_name -> ecp.fsm.v1.RolloutMoved
+	42, // 22: ecp.fsm.v1.Event.binding_put:type_name -> ecp.fsm.v1.BindingPut
+	43, // 23: ecp.fsm.v1.Event.binding_deleted:type_name -> ecp.fsm.v1.BindingDeleted
+	45, // 24: ecp.fsm.v1.Event.token_put:type_name -> ecp.fsm.v1.TokenPut
+	46, // 25: ecp.fsm.v1.Event.token_revoked:type_name -> ecp.fsm.v1.TokenRevoked
+	47, // 26: ecp.fsm.v1.Event.certificate_revoked:type_name -> ecp.fsm.v1.CertificateRevoked
+	48, // 27: ecp.fsm.v1.Event.rollout_moved:type_name -> ecp.fsm.v1.RolloutMoved
 	29, // 28: ecp.fsm.v1.Event.account_put:type_name -> ecp.fsm.v1.AccountPut
 	30, // 29: ecp.fsm.v1.Event.issuer_put:type_name -> ecp.fsm.v1.IssuerPut
 	31, // 30: ecp.fsm.v1.Event.issuer_deleted:type_name -> ecp.fsm.v1.IssuerDeleted
 	32, // 31: ecp.fsm.v1.Event.certificate_put:type_name -> ecp.fsm.v1.CertificatePut
 	33, // 32: ecp.fsm.v1.Event.certificate_deleted:type_name -> ecp.fsm.v1.CertificateDeleted
 	34, // 33: ecp.fsm.v1.Event.certificate_failed:type_name -> ecp.fsm.v1.CertificateFailed
-	35, // 34: ecp.fsm.v1.Event.source_put:type_name -> ecp.fsm.v1.SourcePut
-	36, // 35: ecp.fsm.v1.Event.source_deleted:type_name -> ecp.fsm.v1.SourceDeleted
-	37, // 36: ecp.fsm.v1.Event.source_released:type_name -> ecp.fsm.v1.SourceReleased
-	38, // 37: ecp.fsm.v1.Event.endpoints_discovered:type_name -> ecp.fsm.v1.EndpointsDiscovered
-	40, // 38: ecp.fsm.v1.Event.source_changed:type_name -> ecp.fsm.v1.SourceChanged
-	52, // 39: ecp.fsm.v1.Event.join_token_put:type_name -> ecp.fsm.v1.JoinTokenPut
-	53, // 40: ecp.fsm.v1.Event.join_token_revoked:type_name -> ecp.fsm.v1.JoinTokenRevoked
-	54, // 41: ecp.fsm.v1.Event.agent_joined:type_name -> ecp.fsm.v1.AgentJoined
-	55, // 42: ecp.fsm.v1.Event.agent_removed:type_name -> ecp.fsm.v1.AgentRemoved
-	56, // 43: ecp.fsm.v1.Event.agent_drained:type_name -> ecp.fsm.v1.AgentDrained
-	57, // 44: ecp.fsm.v1.Event.proxy_crashed:type_name -> ecp.fsm.v1.ProxyCrashed
-	58, // 45: ecp.fsm.v1.Event.invitation_redeemed:type_name -> ecp.fsm.v1.InvitationRedeemed
-	59, // 46: ecp.fsm.v1.Event.upgrade_moved:type_name -> ecp.fsm.v1.UpgradeMoved
-	10, // 47: ecp.fsm.v1.Event.secrets_resealed:type_name -> ecp.fsm.v1.SecretsResealed
-	23, // 48: ecp.fsm.v1.Event.read_only_set:type_name -> ecp.fsm.v1.ReadOnlySet
-	25, // 49: ecp.fsm.v1.Event.level_raised:type_name -> ecp.fsm.v1.LevelRaised
-	24, // 50: ecp.fsm.v1.Event.time_rewound:type_name -> ecp.fsm.v1.TimeRewound
-	26, // 51: ecp.fsm.v1.Event.member_added:type_name -> ecp.fsm.v1.MemberChanged
-	26, // 52: ecp.fsm.v1.Event.member_promoted:type_name -> ecp.fsm.v1.MemberChanged
-	26, // 53: ecp.fsm.v1.Event.member_demoted:type_name -> ecp.fsm.v1.MemberChanged
-	26, // 54: ecp.fsm.v1.Event.member_moved:type_name -> ecp.fsm.v1.MemberChanged
-	26, // 55: ecp.fsm.v1.Event.member_removed:type_name -> ecp.fsm.v1.MemberChanged
-	27, // 56: ecp.fsm.v1.Event.leader_elected:type_name -> ecp.fsm.v1.LeaderElected
-	60, // 57: ecp.fsm.v1.Event.convergence_recorded:type_name -> ecp.fsm.v1.Convergence
-	61, // 58: ecp.fsm.v1.Event.resources:type_name -> ecp.fsm.v1.Resource
-	62, // 59: ecp.fsm.v1.ClusterInitialized.identity:type_name -> ecp.fsm.v1.Identity
-	48, // 60: ecp.fsm.v1.TenantPut.labels:type_name -> ecp.fsm.v1.TenantPut.LabelsEntry
-	49, // 61: ecp.fsm.v1.FleetPut.labels:type_name -> ecp.fsm.v1.FleetPut.LabelsEntry
-	63, // 62: ecp.fsm.v1.FleetPut.settings:type_name -> ecp.fsm.v1.FleetSettings
-	64, // 63: ecp.fsm.v1.RevisionCreated.changed:type_name -> ecp.fsm.v1.Change
-	0,  // 64: ecp.fsm.v1.RevisionCreated.approval:type_name -> ecp.fsm.v1.Approval
-	65, // 65: ecp.fsm.v1.SecretPut.info:type_name -> ecp.fsm.v1.SecretInfo
-	66, // 66: ecp.fsm.v1.ProxyConnected.stream:type_name -> ecp.fsm.v1.Stream
-	67, // 67: ecp.fsm.v1.ProxyConnected.locality:type_name -> ecp.fsm.v1.Locality
-	50, // 68: ecp.fsm.v1.ProxyConnected.labels:type_name -> ecp.fsm.v1.ProxyConnected.LabelsEntry
-	66, // 69: ecp.fsm.v1.ProxyDisconnected.stream:type_name -> ecp.fsm.v1.Stream
-	68, // 70: ecp.fsm.v1.ProxyRejected.rejection:type_name -> ecp.fsm.v1.Rejection
-	68, // 71: ecp.fsm.v1.ProxyCollapsed.rejections:type_name -> ecp.fsm.v1.Rejection
-	69, // 72: ecp.fsm.v1.ArchiveConfigured.settings:type_name -> ecp.fsm.v1.ArchiveSettings
-	62, // 73: ecp.fsm.v1.StateRestored.identity:type_name -> ecp.fsm.v1.Identity
-	62, // 74: ecp.fsm.v1.StateRestored.from:type_name -> ecp.fsm.v1.Identity
-	62, // 75: ecp.fsm.v1.StateReverted.identity:type_name -> ecp.fsm.v1.Identity
-	70, // 76: ecp.fsm.v1.MemberChanged.role:type_name -> ecp.fsm.v1.Member.Role
-	39, // 77: ecp.fsm.v1.EndpointsDiscovered.services:type_name -> ecp.fsm.v1.DiscoveredService
-	71, // 78: ecp.fsm.v1.SourceChanged.state:type_name -> ecp.fsm.v1.SourceStatus.State
-	72, // 79: ecp.fsm.v1.SourceChanged.services:type_name -> ecp.fsm.v1.SourceServiceStatus
-	73, // 80: ecp.fsm.v1.BindingPut.grant:type_name -> ecp.fsm.v1.Grant
-	43, // 81: ecp.fsm.v1.BindingPut.previous:type_name -> ecp.fsm.v1.PreviousGrant
-	43, // 82: ecp.fsm.v1.BindingDeleted.previous:type_name -> ecp.fsm.v1.PreviousGrant
-	73, // 83: ecp.fsm.v1.PreviousGrant.grant:type_name -> ecp.fsm.v1.Grant
-	73, // 84: ecp.fsm.v1.TokenPut.grant:type_name -> ecp.fsm.v1.Grant
-	43, // 85: ecp.fsm.v1.TokenPut.previous:type_name -> ecp.fsm.v1.PreviousGrant
-	43, // 86: ecp.fsm.v1.TokenRevoked.previous:type_name -> ecp.fsm.v1.PreviousGrant
-	74, // 87: ecp.fsm.v1.RolloutMoved.state:type_name -> ecp.fsm.v1.Rollout.State
-	0,  // 88: ecp.fsm.v1.RolloutMoved.approval:type_name -> ecp.fsm.v1.Approval
-	89, // [89:89] is the sub-list for method output_type
-	89, // [89:89] is the sub-list for method input_type
-	89, // [89:89] is the sub-list for extension type_name
-	89, // [89:89] is the sub-list for extension extendee
-	0,  // [0:89] is the sub-list for field type_name
+	35, // 34: ecp.fsm.v1.Event.certificate_issued:type_name -> ecp.fsm.v1.CertificateIssued
+	36, // 35: ecp.fsm.v1.Event.source_put:type_name -> ecp.fsm.v1.SourcePut
+	37, // 36: ecp.fsm.v1.Event.source_deleted:type_name -> ecp.fsm.v1.SourceDeleted
+	38, // 37: ecp.fsm.v1.Event.source_released:type_name -> ecp.fsm.v1.SourceReleased
+	39, // 38: ecp.fsm.v1.Event.endpoints_discovered:type_name -> ecp.fsm.v1.EndpointsDiscovered
+	41, // 39: ecp.fsm.v1.Event.source_changed:type_name -> ecp.fsm.v1.SourceChanged
+	53, // 40: ecp.fsm.v1.Event.join_token_put:type_name -> ecp.fsm.v1.JoinTokenPut
+	54, // 41: ecp.fsm.v1.Event.join_token_revoked:type_name -> ecp.fsm.v1.JoinTokenRevoked
+	55, // 42: ecp.fsm.v1.Event.agent_joined:type_name -> ecp.fsm.v1.AgentJoined
+	56, // 43: ecp.fsm.v1.Event.agent_removed:type_name -> ecp.fsm.v1.AgentRemoved
+	57, // 44: ecp.fsm.v1.Event.agent_drained:type_name -> ecp.fsm.v1.AgentDrained
+	58, // 45: ecp.fsm.v1.Event.proxy_crashed:type_name -> ecp.fsm.v1.ProxyCrashed
+	59, // 46: ecp.fsm.v1.Event.invitation_redeemed:type_name -> ecp.fsm.v1.InvitationRedeemed
+	60, // 47: ecp.fsm.v1.Event.upgrade_moved:type_name -> ecp.fsm.v1.UpgradeMoved
+	10, // 48: ecp.fsm.v1.Event.secrets_resealed:type_name -> ecp.fsm.v1.SecretsResealed
+	23, // 49: ecp.fsm.v1.Event.read_only_set:type_name -> ecp.fsm.v1.ReadOnlySet
+	25, // 50: ecp.fsm.v1.Event.level_raised:type_name -> ecp.fsm.v1.LevelRaised
+	24, // 51: ecp.fsm.v1.Event.time_rewound:type_name -> ecp.fsm.v1.TimeRewound
+	26, // 52: ecp.fsm.v1.Event.member_added:type_name -> ecp.fsm.v1.MemberChanged
+	26, // 53: ecp.fsm.v1.Event.member_promoted:type_name -> ecp.fsm.v1.MemberChanged
+	26, // 54: ecp.fsm.v1.Event.member_demoted:type_name -> ecp.fsm.v1.MemberChanged
+	26, // 55: ecp.fsm.v1.Event.member_moved:type_name -> ecp.fsm.v1.MemberChanged
+	26, // 56: ecp.fsm.v1.Event.member_removed:type_name -> ecp.fsm.v1.MemberChanged
+	27, // 57: ecp.fsm.v1.Event.leader_elected:type_name -> ecp.fsm.v1.LeaderElected
+	61, // 58: ecp.fsm.v1.Event.convergence_recorded:type_name -> ecp.fsm.v1.Convergence
+	62, // 59: ecp.fsm.v1.Event.resources:type_name -> ecp.fsm.v1.Resource
+	63, // 60: ecp.fsm.v1.ClusterInitialized.identity:type_name -> ecp.fsm.v1.Identity
+	49, // 61: ecp.fsm.v1.TenantPut.labels:type_name -> ecp.fsm.v1.TenantPut.LabelsEntry
+	50, // 62: ecp.fsm.v1.FleetPut.labels:type_name -> ecp.fsm.v1.FleetPut.LabelsEntry
+	64, // 63: ecp.fsm.v1.FleetPut.settings:type_name -> ecp.fsm.v1.FleetSettings
+	65, // 64: ecp.fsm.v1.RevisionCreated.changed:type_name -> ecp.fsm.v1.Change
+	0,  // 65: ecp.fsm.v1.RevisionCreated.approval:type_name -> ecp.fsm.v1.Approval
+	66, // 66: ecp.fsm.v1.SecretPut.info:type_name -> ecp.fsm.v1.SecretInfo
+	67, // 67: ecp.fsm.v1.ProxyConnected.stream:type_name -> ecp.fsm.v1.Stream
+	68, // 68: ecp.fsm.v1.ProxyConnected.locality:type_name -> ecp.fsm.v1.Locality
+	51, // 69: ecp.fsm.v1.ProxyConnected.labels:type_name -> ecp.fsm.v1.ProxyConnected.LabelsEntry
+	67, // 70: ecp.fsm.v1.ProxyDisconnected.stream:type_name -> ecp.fsm.v1.Stream
+	69, // 71: ecp.fsm.v1.ProxyRejected.rejection:type_name -> ecp.fsm.v1.Rejection
+	69, // 72: ecp.fsm.v1.ProxyCollapsed.rejections:type_name -> ecp.fsm.v1.Rejection
+	70, // 73: ecp.fsm.v1.ArchiveConfigured.settings:type_name -> ecp.fsm.v1.ArchiveSettings
+	63, // 74: ecp.fsm.v1.StateRestored.identity:type_name -> ecp.fsm.v1.Identity
+	63, // 75: ecp.fsm.v1.StateRestored.from:type_name -> ecp.fsm.v1.Identity
+	63, // 76: ecp.fsm.v1.StateReverted.identity:type_name -> ecp.fsm.v1.Identity
+	71, // 77: ecp.fsm.v1.MemberChanged.role:type_name -> ecp.fsm.v1.Member.Role
+	72, // 78: ecp.fsm.v1.CertificateFailed.reason:type_name -> ecp.fsm.v1.CertificateProgress.Reason
+	40, // 79: ecp.fsm.v1.EndpointsDiscovered.services:type_name -> ecp.fsm.v1.DiscoveredService
+	73, // 80: ecp.fsm.v1.SourceChanged.state:type_name -> ecp.fsm.v1.SourceStatus.State
+	74, // 81: ecp.fsm.v1.SourceChanged.services:type_name -> ecp.fsm.v1.SourceServiceStatus
+	75, // 82: ecp.fsm.v1.BindingPut.grant:type_name -> ecp.fsm.v1.Grant
+	44, // 83: ecp.fsm.v1.BindingPut.previous:type_name -> ecp.fsm.v1.PreviousGrant
+	44, // 84: ecp.fsm.v1.BindingDeleted.previous:type_name -> ecp.fsm.v1.PreviousGrant
+	75, // 85: ecp.fsm.v1.PreviousGrant.grant:type_name -> ecp.fsm.v1.Grant
+	75, // 86: ecp.fsm.v1.TokenPut.grant:type_name -> ecp.fsm.v1.Grant
+	44, // 87: ecp.fsm.v1.TokenPut.previous:type_name -> ecp.fsm.v1.PreviousGrant
+	44, // 88: ecp.fsm.v1.TokenRevoked.previous:type_name -> ecp.fsm.v1.PreviousGrant
+	76, // 89: ecp.fsm.v1.RolloutMoved.state:type_name -> ecp.fsm.v1.Rollout.State
+	0,  // 90: ecp.fsm.v1.RolloutMoved.approval:type_name -> ecp.fsm.v1.Approval
+	91, // [91:91] is the sub-list for method output_type
+	91, // [91:91] is the sub-list for method input_type
+	91, // [91:91] is the sub-list for extension type_name
+	91, // [91:91] is the sub-list for extension extendee
+	0,  // [0:91] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_event_proto_init() }
@@ -4327,6 +4424,7 @@ func file_fsm_fsmpb_event_proto_init() {
 		(*Event_CertificatePut)(nil),
 		(*Event_CertificateDeleted)(nil),
 		(*Event_CertificateFailed)(nil),
+		(*Event_CertificateIssued)(nil),
 		(*Event_SourcePut)(nil),
 		(*Event_SourceDeleted)(nil),
 		(*Event_SourceReleased)(nil),
@@ -4358,7 +4456,7 @@ func file_fsm_fsmpb_event_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_event_proto_rawDesc), len(file_fsm_fsmpb_event_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   50,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -73,7 +73,7 @@ func (x ProxySync_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ProxySync_State.Descriptor instead.
 func (ProxySync_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{19, 0}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{21, 0}
 }
 
 type ResourceConfig_Status int32
@@ -137,7 +137,7 @@ func (x ResourceConfig_Status) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ResourceConfig_Status.Descriptor instead.
 func (ResourceConfig_Status) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{30, 0}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{32, 0}
 }
 
 type BackupReport_State int32
@@ -189,7 +189,7 @@ func (x BackupReport_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use BackupReport_State.Descriptor instead.
 func (BackupReport_State) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{41, 0}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{43, 0}
 }
 
 type Query struct {
@@ -210,6 +210,7 @@ type Query struct {
 	//	*Query_Keys
 	//	*Query_Probe
 	//	*Query_Tenant
+	//	*Query_Secrets
 	//	*Query_Overdue
 	Query         isQuery_Query `protobuf_oneof:"query"`
 	unknownFields protoimpl.UnknownFields
@@ -379,6 +380,15 @@ func (x *Query) GetTenant() *TenantQuery {
 	return nil
 }
 
+func (x *Query) GetSecrets() *SecretsQuery {
+	if x != nil {
+		if x, ok := x.Query.(*Query_Secrets); ok {
+			return x.Secrets
+		}
+	}
+	return nil
+}
+
 func (x *Query) GetOverdue() *OverdueQuery {
 	if x != nil {
 		if x, ok := x.Query.(*Query_Overdue); ok {
@@ -449,6 +459,10 @@ type Query_Tenant struct {
 	Tenant *TenantQuery `protobuf:"bytes,14,opt,name=tenant,proto3,oneof"`
 }
 
+type Query_Secrets struct {
+	Secrets *SecretsQuery `protobuf:"bytes,15,opt,name=secrets,proto3,oneof"`
+}
+
 type Query_Overdue struct {
 	Overdue *OverdueQuery `protobuf:"bytes,40,opt,name=overdue,proto3,oneof"`
 }
@@ -481,6 +495,8 @@ func (*Query_Probe) isQuery_Query() {}
 
 func (*Query_Tenant) isQuery_Query() {}
 
+func (*Query_Secrets) isQuery_Query() {}
+
 func (*Query_Overdue) isQuery_Query() {}
 
 type Answer struct {
@@ -502,6 +518,7 @@ type Answer struct {
 	//	*Answer_Keys
 	//	*Answer_Probe
 	//	*Answer_Tenant
+	//	*Answer_Secrets
 	//	*Answer_Overdue
 	Answer        isAnswer_Answer `protobuf_oneof:"answer"`
 	unknownFields protoimpl.UnknownFields
@@ -669,6 +686,15 @@ func (x *Answer) GetTenant() *TenantAnswer {
 	return nil
 }
 
+func (x *Answer) GetSecrets() *SecretsAnswer {
+	if x != nil {
+		if x, ok := x.Answer.(*Answer_Secrets); ok {
+			return x.Secrets
+		}
+	}
+	return nil
+}
+
 func (x *Answer) GetOverdue() *OverdueAnswer {
 	if x != nil {
 		if x, ok := x.Answer.(*Answer_Overdue); ok {
@@ -735,6 +761,10 @@ type Answer_Tenant struct {
 	Tenant *TenantAnswer `protobuf:"bytes,14,opt,name=tenant,proto3,oneof"`
 }
 
+type Answer_Secrets struct {
+	Secrets *SecretsAnswer `protobuf:"bytes,15,opt,name=secrets,proto3,oneof"`
+}
+
 type Answer_Overdue struct {
 	Overdue *OverdueAnswer `protobuf:"bytes,40,opt,name=overdue,proto3,oneof"`
 }
@@ -764,6 +794,8 @@ func (*Answer_Keys) isAnswer_Answer() {}
 func (*Answer_Probe) isAnswer_Answer() {}
 
 func (*Answer_Tenant) isAnswer_Answer() {}
+
+func (*Answer_Secrets) isAnswer_Answer() {}
 
 func (*Answer_Overdue) isAnswer_Answer() {}
 
@@ -1446,6 +1478,130 @@ func (x *Overdue) GetOwedMs() int64 {
 	return 0
 }
 
+// SecretsQuery asks whether the proxies of a fleet have accepted certain versions of some secrets.
+type SecretsQuery struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Fleet  string                 `protobuf:"bytes,2,opt,name=fleet,proto3" json:"fleet,omitempty"`
+	Names  []string               `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
+	// The versions that count, of all the secrets. Only their hashes are compared.
+	Versions      []string `protobuf:"bytes,4,rep,name=versions,proto3" json:"versions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SecretsQuery) Reset() {
+	*x = SecretsQuery{}
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SecretsQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SecretsQuery) ProtoMessage() {}
+
+func (x *SecretsQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SecretsQuery.ProtoReflect.Descriptor instead.
+func (*SecretsQuery) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *SecretsQuery) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *SecretsQuery) GetFleet() string {
+	if x != nil {
+		return x.Fleet
+	}
+	return ""
+}
+
+func (x *SecretsQuery) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *SecretsQuery) GetVersions() []string {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+// SecretsAnswer counts the streams that subscribe to any of the secrets.
+type SecretsAnswer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// They have accepted one of the versions of each secret that they subscribe to.
+	Accepted      uint32 `protobuf:"varint,1,opt,name=accepted,proto3" json:"accepted,omitempty"`
+	Waiting       uint32 `protobuf:"varint,2,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SecretsAnswer) Reset() {
+	*x = SecretsAnswer{}
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SecretsAnswer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SecretsAnswer) ProtoMessage() {}
+
+func (x *SecretsAnswer) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SecretsAnswer.ProtoReflect.Descriptor instead.
+func (*SecretsAnswer) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *SecretsAnswer) GetAccepted() uint32 {
+	if x != nil {
+		return x.Accepted
+	}
+	return 0
+}
+
+func (x *SecretsAnswer) GetWaiting() uint32 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
 // OverdueQuery asks for the proxies with a stream whose StreamReport has overdue.
 type OverdueQuery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1457,7 +1613,7 @@ type OverdueQuery struct {
 
 func (x *OverdueQuery) Reset() {
 	*x = OverdueQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[11]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1469,7 +1625,7 @@ func (x *OverdueQuery) String() string {
 func (*OverdueQuery) ProtoMessage() {}
 
 func (x *OverdueQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[11]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1482,7 +1638,7 @@ func (x *OverdueQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OverdueQuery.ProtoReflect.Descriptor instead.
 func (*OverdueQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{11}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *OverdueQuery) GetTenant() string {
@@ -1502,7 +1658,7 @@ type OverdueAnswer struct {
 
 func (x *OverdueAnswer) Reset() {
 	*x = OverdueAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[12]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1514,7 +1670,7 @@ func (x *OverdueAnswer) String() string {
 func (*OverdueAnswer) ProtoMessage() {}
 
 func (x *OverdueAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[12]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1527,7 +1683,7 @@ func (x *OverdueAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OverdueAnswer.ProtoReflect.Descriptor instead.
 func (*OverdueAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{12}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *OverdueAnswer) GetProxies() []*ProxyKey {
@@ -1558,7 +1714,7 @@ type TypeReport struct {
 
 func (x *TypeReport) Reset() {
 	*x = TypeReport{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[13]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1570,7 +1726,7 @@ func (x *TypeReport) String() string {
 func (*TypeReport) ProtoMessage() {}
 
 func (x *TypeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[13]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1583,7 +1739,7 @@ func (x *TypeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TypeReport.ProtoReflect.Descriptor instead.
 func (*TypeReport) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{13}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TypeReport) GetTypeUrl() string {
@@ -1687,7 +1843,7 @@ type FleetQuery struct {
 
 func (x *FleetQuery) Reset() {
 	*x = FleetQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[14]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1699,7 +1855,7 @@ func (x *FleetQuery) String() string {
 func (*FleetQuery) ProtoMessage() {}
 
 func (x *FleetQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[14]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1712,7 +1868,7 @@ func (x *FleetQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetQuery.ProtoReflect.Descriptor instead.
 func (*FleetQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{14}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FleetQuery) GetTenant() string {
@@ -1761,7 +1917,7 @@ type FleetAnswer struct {
 
 func (x *FleetAnswer) Reset() {
 	*x = FleetAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[15]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1773,7 +1929,7 @@ func (x *FleetAnswer) String() string {
 func (*FleetAnswer) ProtoMessage() {}
 
 func (x *FleetAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[15]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1786,7 +1942,7 @@ func (x *FleetAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetAnswer.ProtoReflect.Descriptor instead.
 func (*FleetAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{15}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FleetAnswer) GetProxies() []*ProxySync {
@@ -1819,7 +1975,7 @@ type OmittedProxies struct {
 
 func (x *OmittedProxies) Reset() {
 	*x = OmittedProxies{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[16]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +1987,7 @@ func (x *OmittedProxies) String() string {
 func (*OmittedProxies) ProtoMessage() {}
 
 func (x *OmittedProxies) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[16]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +2000,7 @@ func (x *OmittedProxies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OmittedProxies.ProtoReflect.Descriptor instead.
 func (*OmittedProxies) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{16}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *OmittedProxies) GetRevision() uint64 {
@@ -1889,7 +2045,7 @@ type TenantQuery struct {
 
 func (x *TenantQuery) Reset() {
 	*x = TenantQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[17]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1901,7 +2057,7 @@ func (x *TenantQuery) String() string {
 func (*TenantQuery) ProtoMessage() {}
 
 func (x *TenantQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[17]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1914,7 +2070,7 @@ func (x *TenantQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantQuery.ProtoReflect.Descriptor instead.
 func (*TenantQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{17}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TenantQuery) GetTenant() string {
@@ -1948,7 +2104,7 @@ type TenantAnswer struct {
 
 func (x *TenantAnswer) Reset() {
 	*x = TenantAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[18]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1960,7 +2116,7 @@ func (x *TenantAnswer) String() string {
 func (*TenantAnswer) ProtoMessage() {}
 
 func (x *TenantAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[18]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1973,7 +2129,7 @@ func (x *TenantAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantAnswer.ProtoReflect.Descriptor instead.
 func (*TenantAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{18}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TenantAnswer) GetFleets() map[string]*FleetAnswer {
@@ -2006,7 +2162,7 @@ type ProxySync struct {
 
 func (x *ProxySync) Reset() {
 	*x = ProxySync{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[19]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2018,7 +2174,7 @@ func (x *ProxySync) String() string {
 func (*ProxySync) ProtoMessage() {}
 
 func (x *ProxySync) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[19]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2031,7 +2187,7 @@ func (x *ProxySync) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxySync.ProtoReflect.Descriptor instead.
 func (*ProxySync) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{19}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ProxySync) GetProxy() string {
@@ -2111,7 +2267,7 @@ type ProgressQuery struct {
 
 func (x *ProgressQuery) Reset() {
 	*x = ProgressQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[20]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2123,7 +2279,7 @@ func (x *ProgressQuery) String() string {
 func (*ProgressQuery) ProtoMessage() {}
 
 func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[20]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2136,7 +2292,7 @@ func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
 func (*ProgressQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{20}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ProgressQuery) GetTenant() string {
@@ -2184,7 +2340,7 @@ type ProgressAnswer struct {
 
 func (x *ProgressAnswer) Reset() {
 	*x = ProgressAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[21]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2196,7 +2352,7 @@ func (x *ProgressAnswer) String() string {
 func (*ProgressAnswer) ProtoMessage() {}
 
 func (x *ProgressAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[21]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2209,7 +2365,7 @@ func (x *ProgressAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressAnswer.ProtoReflect.Descriptor instead.
 func (*ProgressAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{21}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ProgressAnswer) GetWaited() bool {
@@ -2238,7 +2394,7 @@ type RolloutQuery struct {
 
 func (x *RolloutQuery) Reset() {
 	*x = RolloutQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2250,7 +2406,7 @@ func (x *RolloutQuery) String() string {
 func (*RolloutQuery) ProtoMessage() {}
 
 func (x *RolloutQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[22]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2263,7 +2419,7 @@ func (x *RolloutQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutQuery.ProtoReflect.Descriptor instead.
 func (*RolloutQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{22}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RolloutQuery) GetTenant() string {
@@ -2336,7 +2492,7 @@ type RolloutAnswer struct {
 
 func (x *RolloutAnswer) Reset() {
 	*x = RolloutAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2348,7 +2504,7 @@ func (x *RolloutAnswer) String() string {
 func (*RolloutAnswer) ProtoMessage() {}
 
 func (x *RolloutAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[23]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2361,7 +2517,7 @@ func (x *RolloutAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutAnswer.ProtoReflect.Descriptor instead.
 func (*RolloutAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{23}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RolloutAnswer) GetProxies() uint32 {
@@ -2431,7 +2587,7 @@ type Served struct {
 
 func (x *Served) Reset() {
 	*x = Served{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2443,7 +2599,7 @@ func (x *Served) String() string {
 func (*Served) ProtoMessage() {}
 
 func (x *Served) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[24]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2456,7 +2612,7 @@ func (x *Served) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Served.ProtoReflect.Descriptor instead.
 func (*Served) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{24}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Served) GetNow() *Traffic {
@@ -2489,7 +2645,7 @@ type Traffic struct {
 
 func (x *Traffic) Reset() {
 	*x = Traffic{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2501,7 +2657,7 @@ func (x *Traffic) String() string {
 func (*Traffic) ProtoMessage() {}
 
 func (x *Traffic) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2514,7 +2670,7 @@ func (x *Traffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Traffic.ProtoReflect.Descriptor instead.
 func (*Traffic) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{25}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Traffic) GetRequests() float64 {
@@ -2559,7 +2715,7 @@ type ConfigQuery struct {
 
 func (x *ConfigQuery) Reset() {
 	*x = ConfigQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2571,7 +2727,7 @@ func (x *ConfigQuery) String() string {
 func (*ConfigQuery) ProtoMessage() {}
 
 func (x *ConfigQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2584,7 +2740,7 @@ func (x *ConfigQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigQuery.ProtoReflect.Descriptor instead.
 func (*ConfigQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{26}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ConfigQuery) GetTenant() string {
@@ -2619,7 +2775,7 @@ type ConfigAnswer struct {
 
 func (x *ConfigAnswer) Reset() {
 	*x = ConfigAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2631,7 +2787,7 @@ func (x *ConfigAnswer) String() string {
 func (*ConfigAnswer) ProtoMessage() {}
 
 func (x *ConfigAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2644,7 +2800,7 @@ func (x *ConfigAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigAnswer.ProtoReflect.Descriptor instead.
 func (*ConfigAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{27}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ConfigAnswer) GetStreams() []*StreamConfig {
@@ -2671,7 +2827,7 @@ type StreamConfig struct {
 
 func (x *StreamConfig) Reset() {
 	*x = StreamConfig{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2683,7 +2839,7 @@ func (x *StreamConfig) String() string {
 func (*StreamConfig) ProtoMessage() {}
 
 func (x *StreamConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2696,7 +2852,7 @@ func (x *StreamConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamConfig.ProtoReflect.Descriptor instead.
 func (*StreamConfig) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{28}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *StreamConfig) GetStream() *StreamReport {
@@ -2730,7 +2886,7 @@ type TypeConfig struct {
 
 func (x *TypeConfig) Reset() {
 	*x = TypeConfig{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2742,7 +2898,7 @@ func (x *TypeConfig) String() string {
 func (*TypeConfig) ProtoMessage() {}
 
 func (x *TypeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2755,7 +2911,7 @@ func (x *TypeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TypeConfig.ProtoReflect.Descriptor instead.
 func (*TypeConfig) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{29}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TypeConfig) GetTypeUrl() string {
@@ -2827,7 +2983,7 @@ type ResourceConfig struct {
 
 func (x *ResourceConfig) Reset() {
 	*x = ResourceConfig{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2839,7 +2995,7 @@ func (x *ResourceConfig) String() string {
 func (*ResourceConfig) ProtoMessage() {}
 
 func (x *ResourceConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2852,7 +3008,7 @@ func (x *ResourceConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResourceConfig.ProtoReflect.Descriptor instead.
 func (*ResourceConfig) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{30}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ResourceConfig) GetName() string {
@@ -2910,7 +3066,7 @@ type RetryQuery struct {
 
 func (x *RetryQuery) Reset() {
 	*x = RetryQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2922,7 +3078,7 @@ func (x *RetryQuery) String() string {
 func (*RetryQuery) ProtoMessage() {}
 
 func (x *RetryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2935,7 +3091,7 @@ func (x *RetryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryQuery.ProtoReflect.Descriptor instead.
 func (*RetryQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{31}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RetryQuery) GetTenant() string {
@@ -2969,7 +3125,7 @@ type RetryAnswer struct {
 
 func (x *RetryAnswer) Reset() {
 	*x = RetryAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2981,7 +3137,7 @@ func (x *RetryAnswer) String() string {
 func (*RetryAnswer) ProtoMessage() {}
 
 func (x *RetryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2994,7 +3150,7 @@ func (x *RetryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryAnswer.ProtoReflect.Descriptor instead.
 func (*RetryAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{32}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RetryAnswer) GetRetried() uint32 {
@@ -3020,7 +3176,7 @@ type AskedQuery struct {
 
 func (x *AskedQuery) Reset() {
 	*x = AskedQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3032,7 +3188,7 @@ func (x *AskedQuery) String() string {
 func (*AskedQuery) ProtoMessage() {}
 
 func (x *AskedQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3045,7 +3201,7 @@ func (x *AskedQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskedQuery.ProtoReflect.Descriptor instead.
 func (*AskedQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{33}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AskedQuery) GetTenant() string {
@@ -3090,7 +3246,7 @@ type AskedAnswer struct {
 
 func (x *AskedAnswer) Reset() {
 	*x = AskedAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +3258,7 @@ func (x *AskedAnswer) String() string {
 func (*AskedAnswer) ProtoMessage() {}
 
 func (x *AskedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +3271,7 @@ func (x *AskedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskedAnswer.ProtoReflect.Descriptor instead.
 func (*AskedAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AskedAnswer) GetAsked() []uint32 {
@@ -3149,7 +3305,7 @@ type StrandedQuery struct {
 
 func (x *StrandedQuery) Reset() {
 	*x = StrandedQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3161,7 +3317,7 @@ func (x *StrandedQuery) String() string {
 func (*StrandedQuery) ProtoMessage() {}
 
 func (x *StrandedQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3174,7 +3330,7 @@ func (x *StrandedQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrandedQuery.ProtoReflect.Descriptor instead.
 func (*StrandedQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *StrandedQuery) GetAddresses() []string {
@@ -3195,7 +3351,7 @@ type StrandedAnswer struct {
 
 func (x *StrandedAnswer) Reset() {
 	*x = StrandedAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3207,7 +3363,7 @@ func (x *StrandedAnswer) String() string {
 func (*StrandedAnswer) ProtoMessage() {}
 
 func (x *StrandedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3220,7 +3376,7 @@ func (x *StrandedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrandedAnswer.ProtoReflect.Descriptor instead.
 func (*StrandedAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *StrandedAnswer) GetProxies() uint32 {
@@ -3249,7 +3405,7 @@ type SourceQuery struct {
 
 func (x *SourceQuery) Reset() {
 	*x = SourceQuery{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3261,7 +3417,7 @@ func (x *SourceQuery) String() string {
 func (*SourceQuery) ProtoMessage() {}
 
 func (x *SourceQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3274,7 +3430,7 @@ func (x *SourceQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceQuery.ProtoReflect.Descriptor instead.
 func (*SourceQuery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{37}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SourceQuery) GetTenant() string {
@@ -3307,7 +3463,7 @@ type SourceAnswer struct {
 
 func (x *SourceAnswer) Reset() {
 	*x = SourceAnswer{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3319,7 +3475,7 @@ func (x *SourceAnswer) String() string {
 func (*SourceAnswer) ProtoMessage() {}
 
 func (x *SourceAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3332,7 +3488,7 @@ func (x *SourceAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceAnswer.ProtoReflect.Descriptor instead.
 func (*SourceAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SourceAnswer) GetLeads() bool {
@@ -3393,7 +3549,7 @@ type ClusterReport struct {
 
 func (x *ClusterReport) Reset() {
 	*x = ClusterReport{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3405,7 +3561,7 @@ func (x *ClusterReport) String() string {
 func (*ClusterReport) ProtoMessage() {}
 
 func (x *ClusterReport) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3418,7 +3574,7 @@ func (x *ClusterReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterReport.ProtoReflect.Descriptor instead.
 func (*ClusterReport) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ClusterReport) GetClusterId() string {
@@ -3503,7 +3659,7 @@ type ArchiveReport struct {
 
 func (x *ArchiveReport) Reset() {
 	*x = ArchiveReport{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3515,7 +3671,7 @@ func (x *ArchiveReport) String() string {
 func (*ArchiveReport) ProtoMessage() {}
 
 func (x *ArchiveReport) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3528,7 +3684,7 @@ func (x *ArchiveReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveReport.ProtoReflect.Descriptor instead.
 func (*ArchiveReport) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ArchiveReport) GetReason() string {
@@ -3588,7 +3744,7 @@ type BackupReport struct {
 
 func (x *BackupReport) Reset() {
 	*x = BackupReport{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3600,7 +3756,7 @@ func (x *BackupReport) String() string {
 func (*BackupReport) ProtoMessage() {}
 
 func (x *BackupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3613,7 +3769,7 @@ func (x *BackupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupReport.ProtoReflect.Descriptor instead.
 func (*BackupReport) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *BackupReport) GetState() BackupReport_State {
@@ -3717,7 +3873,7 @@ type NodeReport struct {
 
 func (x *NodeReport) Reset() {
 	*x = NodeReport{}
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3729,7 +3885,7 @@ func (x *NodeReport) String() string {
 func (*NodeReport) ProtoMessage() {}
 
 func (x *NodeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_report_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_report_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3742,7 +3898,7 @@ func (x *NodeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeReport.ProtoReflect.Descriptor instead.
 func (*NodeReport) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_report_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NodeReport) GetId() string {
@@ -3890,7 +4046,7 @@ var File_fsm_fsmpb_report_proto protoreflect.FileDescriptor
 const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\n" +
 	"\x16fsm/fsmpb/report.proto\x12\n" +
-	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x17fsm/fsmpb/command.proto\x1a\x15fsm/fsmpb/state.proto\"\xfb\x05\n" +
+	"ecp.fsm.v1\x1a\x15fsm/fsmpb/agent.proto\x1a\x17fsm/fsmpb/command.proto\x1a\x15fsm/fsmpb/state.proto\"\xb1\x06\n" +
 	"\x05Query\x124\n" +
 	"\astreams\x18\x01 \x01(\v2\x18.ecp.fsm.v1.StreamsQueryH\x00R\astreams\x12.\n" +
 	"\x05fleet\x18\x02 \x01(\v2\x16.ecp.fsm.v1.FleetQueryH\x00R\x05fleet\x121\n" +
@@ -3907,8 +4063,9 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\x04keys\x18\f \x01(\v2\x15.ecp.fsm.v1.KeysQueryH\x00R\x04keys\x12\x16\n" +
 	"\x05probe\x18\r \x01(\fH\x00R\x05probe\x121\n" +
 	"\x06tenant\x18\x0e \x01(\v2\x17.ecp.fsm.v1.TenantQueryH\x00R\x06tenant\x124\n" +
+	"\asecrets\x18\x0f \x01(\v2\x18.ecp.fsm.v1.SecretsQueryH\x00R\asecrets\x124\n" +
 	"\aoverdue\x18( \x01(\v2\x18.ecp.fsm.v1.OverdueQueryH\x00R\aoverdueB\a\n" +
-	"\x05query\"\xe8\x05\n" +
+	"\x05query\"\x9f\x06\n" +
 	"\x06Answer\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x125\n" +
 	"\astreams\x18\x02 \x01(\v2\x19.ecp.fsm.v1.StreamsAnswerH\x00R\astreams\x12/\n" +
@@ -3925,6 +4082,7 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\x04keys\x18\f \x01(\v2\x16.ecp.fsm.v1.KeysAnswerH\x00R\x04keys\x12\x16\n" +
 	"\x05probe\x18\r \x01(\fH\x00R\x05probe\x122\n" +
 	"\x06tenant\x18\x0e \x01(\v2\x18.ecp.fsm.v1.TenantAnswerH\x00R\x06tenant\x125\n" +
+	"\asecrets\x18\x0f \x01(\v2\x19.ecp.fsm.v1.SecretsAnswerH\x00R\asecrets\x125\n" +
 	"\aoverdue\x18( \x01(\v2\x19.ecp.fsm.v1.OverdueAnswerH\x00R\aoverdueB\b\n" +
 	"\x06answer\"\x1d\n" +
 	"\tKeysQuery\x12\x10\n" +
@@ -3984,7 +4142,15 @@ const file_fsm_fsmpb_report_proto_rawDesc = "" +
 	"\aoverdue\x18( \x01(\v2\x13.ecp.fsm.v1.OverdueR\aoverdue\"=\n" +
 	"\aOverdue\x12\x19\n" +
 	"\btype_url\x18\x01 \x01(\tR\atypeUrl\x12\x17\n" +
-	"\aowed_ms\x18\x02 \x01(\x03R\x06owedMs\"&\n" +
+	"\aowed_ms\x18\x02 \x01(\x03R\x06owedMs\"n\n" +
+	"\fSecretsQuery\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
+	"\x05fleet\x18\x02 \x01(\tR\x05fleet\x12\x14\n" +
+	"\x05names\x18\x03 \x03(\tR\x05names\x12\x1a\n" +
+	"\bversions\x18\x04 \x03(\tR\bversions\"E\n" +
+	"\rSecretsAnswer\x12\x1a\n" +
+	"\baccepted\x18\x01 \x01(\rR\baccepted\x12\x18\n" +
+	"\awaiting\x18\x02 \x01(\rR\awaiting\"&\n" +
 	"\fOverdueQuery\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"?\n" +
 	"\rOverdueAnswer\x12.\n" +
@@ -4226,7 +4392,7 @@ func file_fsm_fsmpb_report_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_fsmpb_report_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_fsm_fsmpb_report_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_fsm_fsmpb_report_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_fsm_fsmpb_report_proto_goTypes = []any{
 	(ProxySync_State)(0),       // 0: ecp.fsm.v1.ProxySync.State
 	(ResourceConfig_Status)(0), // 1: ecp.fsm.v1.ResourceConfig.Status
@@ -4242,119 +4408,123 @@ var file_fsm_fsmpb_report_proto_goTypes = []any{
 	(*ProxyRefusal)(nil),       // 11: ecp.fsm.v1.ProxyRefusal
 	(*StreamReport)(nil),       // 12: ecp.fsm.v1.StreamReport
 	(*Overdue)(nil),            // 13: ecp.fsm.v1.Overdue
-	(*OverdueQuery)(nil),       // 14: ecp.fsm.v1.OverdueQuery
-	(*OverdueAnswer)(nil),      // 15: ecp.fsm.v1.OverdueAnswer
-	(*TypeReport)(nil),         // 16: ecp.fsm.v1.TypeReport
-	(*FleetQuery)(nil),         // 17: ecp.fsm.v1.FleetQuery
-	(*FleetAnswer)(nil),        // 18: ecp.fsm.v1.FleetAnswer
-	(*OmittedProxies)(nil),     // 19: ecp.fsm.v1.OmittedProxies
-	(*TenantQuery)(nil),        // 20: ecp.fsm.v1.TenantQuery
-	(*TenantAnswer)(nil),       // 21: ecp.fsm.v1.TenantAnswer
-	(*ProxySync)(nil),          // 22: ecp.fsm.v1.ProxySync
-	(*ProgressQuery)(nil),      // 23: ecp.fsm.v1.ProgressQuery
-	(*ProgressAnswer)(nil),     // 24: ecp.fsm.v1.ProgressAnswer
-	(*RolloutQuery)(nil),       // 25: ecp.fsm.v1.RolloutQuery
-	(*RolloutAnswer)(nil),      // 26: ecp.fsm.v1.RolloutAnswer
-	(*Served)(nil),             // 27: ecp.fsm.v1.Served
-	(*Traffic)(nil),            // 28: ecp.fsm.v1.Traffic
-	(*ConfigQuery)(nil),        // 29: ecp.fsm.v1.ConfigQuery
-	(*ConfigAnswer)(nil),       // 30: ecp.fsm.v1.ConfigAnswer
-	(*StreamConfig)(nil),       // 31: ecp.fsm.v1.StreamConfig
-	(*TypeConfig)(nil),         // 32: ecp.fsm.v1.TypeConfig
-	(*ResourceConfig)(nil),     // 33: ecp.fsm.v1.ResourceConfig
-	(*RetryQuery)(nil),         // 34: ecp.fsm.v1.RetryQuery
-	(*RetryAnswer)(nil),        // 35: ecp.fsm.v1.RetryAnswer
-	(*AskedQuery)(nil),         // 36: ecp.fsm.v1.AskedQuery
-	(*AskedAnswer)(nil),        // 37: ecp.fsm.v1.AskedAnswer
-	(*StrandedQuery)(nil),      // 38: ecp.fsm.v1.StrandedQuery
-	(*StrandedAnswer)(nil),     // 39: ecp.fsm.v1.StrandedAnswer
-	(*SourceQuery)(nil),        // 40: ecp.fsm.v1.SourceQuery
-	(*SourceAnswer)(nil),       // 41: ecp.fsm.v1.SourceAnswer
-	(*ClusterReport)(nil),      // 42: ecp.fsm.v1.ClusterReport
-	(*ArchiveReport)(nil),      // 43: ecp.fsm.v1.ArchiveReport
-	(*BackupReport)(nil),       // 44: ecp.fsm.v1.BackupReport
-	(*NodeReport)(nil),         // 45: ecp.fsm.v1.NodeReport
-	nil,                        // 46: ecp.fsm.v1.KeysAnswer.ProxyIssuersEntry
-	nil,                        // 47: ecp.fsm.v1.TenantAnswer.FleetsEntry
-	nil,                        // 48: ecp.fsm.v1.SourceAnswer.HeardEntry
-	nil,                        // 49: ecp.fsm.v1.SourceAnswer.FailuresEntry
-	(*AgentsQuery)(nil),        // 50: ecp.fsm.v1.AgentsQuery
-	(*StandbyQuery)(nil),       // 51: ecp.fsm.v1.StandbyQuery
-	(*AgentsAnswer)(nil),       // 52: ecp.fsm.v1.AgentsAnswer
-	(*ProxyKey)(nil),           // 53: ecp.fsm.v1.ProxyKey
-	(*ResourceKey)(nil),        // 54: ecp.fsm.v1.ResourceKey
-	(*SourceSpec)(nil),         // 55: ecp.fsm.v1.SourceSpec
-	(*FoundEndpoints)(nil),     // 56: ecp.fsm.v1.FoundEndpoints
+	(*SecretsQuery)(nil),       // 14: ecp.fsm.v1.SecretsQuery
+	(*SecretsAnswer)(nil),      // 15: ecp.fsm.v1.SecretsAnswer
+	(*OverdueQuery)(nil),       // 16: ecp.fsm.v1.OverdueQuery
+	(*OverdueAnswer)(nil),      // 17: ecp.fsm.v1.OverdueAnswer
+	(*TypeReport)(nil),         // 18: ecp.fsm.v1.TypeReport
+	(*FleetQuery)(nil),         // 19: ecp.fsm.v1.FleetQuery
+	(*FleetAnswer)(nil),        // 20: ecp.fsm.v1.FleetAnswer
+	(*OmittedProxies)(nil),     // 21: ecp.fsm.v1.OmittedProxies
+	(*TenantQuery)(nil),        // 22: ecp.fsm.v1.TenantQuery
+	(*TenantAnswer)(nil),       // 23: ecp.fsm.v1.TenantAnswer
+	(*ProxySync)(nil),          // 24: ecp.fsm.v1.ProxySync
+	(*ProgressQuery)(nil),      // 25: ecp.fsm.v1.ProgressQuery
+	(*ProgressAnswer)(nil),     // 26: ecp.fsm.v1.ProgressAnswer
+	(*RolloutQuery)(nil),       // 27: ecp.fsm.v1.RolloutQuery
+	(*RolloutAnswer)(nil),      // 28: ecp.fsm.v1.RolloutAnswer
+	(*Served)(nil),             // 29: ecp.fsm.v1.Served
+	(*Traffic)(nil),            // 30: ecp.fsm.v1.Traffic
+	(*ConfigQuery)(nil),        // 31: ecp.fsm.v1.ConfigQuery
+	(*ConfigAnswer)(nil),       // 32: ecp.fsm.v1.ConfigAnswer
+	(*StreamConfig)(nil),       // 33: ecp.fsm.v1.StreamConfig
+	(*TypeConfig)(nil),         // 34: ecp.fsm.v1.TypeConfig
+	(*ResourceConfig)(nil),     // 35: ecp.fsm.v1.ResourceConfig
+	(*RetryQuery)(nil),         // 36: ecp.fsm.v1.RetryQuery
+	(*RetryAnswer)(nil),        // 37: ecp.fsm.v1.RetryAnswer
+	(*AskedQuery)(nil),         // 38: ecp.fsm.v1.AskedQuery
+	(*AskedAnswer)(nil),        // 39: ecp.fsm.v1.AskedAnswer
+	(*StrandedQuery)(nil),      // 40: ecp.fsm.v1.StrandedQuery
+	(*StrandedAnswer)(nil),     // 41: ecp.fsm.v1.StrandedAnswer
+	(*SourceQuery)(nil),        // 42: ecp.fsm.v1.SourceQuery
+	(*SourceAnswer)(nil),       // 43: ecp.fsm.v1.SourceAnswer
+	(*ClusterReport)(nil),      // 44: ecp.fsm.v1.ClusterReport
+	(*ArchiveReport)(nil),      // 45: ecp.fsm.v1.ArchiveReport
+	(*BackupReport)(nil),       // 46: ecp.fsm.v1.BackupReport
+	(*NodeReport)(nil),         // 47: ecp.fsm.v1.NodeReport
+	nil,                        // 48: ecp.fsm.v1.KeysAnswer.ProxyIssuersEntry
+	nil,                        // 49: ecp.fsm.v1.TenantAnswer.FleetsEntry
+	nil,                        // 50: ecp.fsm.v1.SourceAnswer.HeardEntry
+	nil,                        // 51: ecp.fsm.v1.SourceAnswer.FailuresEntry
+	(*AgentsQuery)(nil),        // 52: ecp.fsm.v1.AgentsQuery
+	(*StandbyQuery)(nil),       // 53: ecp.fsm.v1.StandbyQuery
+	(*AgentsAnswer)(nil),       // 54: ecp.fsm.v1.AgentsAnswer
+	(*ProxyKey)(nil),           // 55: ecp.fsm.v1.ProxyKey
+	(*ResourceKey)(nil),        // 56: ecp.fsm.v1.ResourceKey
+	(*SourceSpec)(nil),         // 57: ecp.fsm.v1.SourceSpec
+	(*FoundEndpoints)(nil),     // 58: ecp.fsm.v1.FoundEndpoints
 }
 var file_fsm_fsmpb_report_proto_depIdxs = []int32{
 	9,  // 0: ecp.fsm.v1.Query.streams:type_name -> ecp.fsm.v1.StreamsQuery
-	17, // 1: ecp.fsm.v1.Query.fleet:type_name -> ecp.fsm.v1.FleetQuery
-	29, // 2: ecp.fsm.v1.Query.config:type_name -> ecp.fsm.v1.ConfigQuery
-	34, // 3: ecp.fsm.v1.Query.retry:type_name -> ecp.fsm.v1.RetryQuery
-	25, // 4: ecp.fsm.v1.Query.rollout:type_name -> ecp.fsm.v1.RolloutQuery
-	36, // 5: ecp.fsm.v1.Query.asked:type_name -> ecp.fsm.v1.AskedQuery
-	38, // 6: ecp.fsm.v1.Query.stranded:type_name -> ecp.fsm.v1.StrandedQuery
-	40, // 7: ecp.fsm.v1.Query.source:type_name -> ecp.fsm.v1.SourceQuery
-	23, // 8: ecp.fsm.v1.Query.progress:type_name -> ecp.fsm.v1.ProgressQuery
-	50, // 9: ecp.fsm.v1.Query.agents:type_name -> ecp.fsm.v1.AgentsQuery
-	51, // 10: ecp.fsm.v1.Query.standby:type_name -> ecp.fsm.v1.StandbyQuery
+	19, // 1: ecp.fsm.v1.Query.fleet:type_name -> ecp.fsm.v1.FleetQuery
+	31, // 2: ecp.fsm.v1.Query.config:type_name -> ecp.fsm.v1.ConfigQuery
+	36, // 3: ecp.fsm.v1.Query.retry:type_name -> ecp.fsm.v1.RetryQuery
+	27, // 4: ecp.fsm.v1.Query.rollout:type_name -> ecp.fsm.v1.RolloutQuery
+	38, // 5: ecp.fsm.v1.Query.asked:type_name -> ecp.fsm.v1.AskedQuery
+	40, // 6: ecp.fsm.v1.Query.stranded:type_name -> ecp.fsm.v1.StrandedQuery
+	42, // 7: ecp.fsm.v1.Query.source:type_name -> ecp.fsm.v1.SourceQuery
+	25, // 8: ecp.fsm.v1.Query.progress:type_name -> ecp.fsm.v1.ProgressQuery
+	52, // 9: ecp.fsm.v1.Query.agents:type_name -> ecp.fsm.v1.AgentsQuery
+	53, // 10: ecp.fsm.v1.Query.standby:type_name -> ecp.fsm.v1.StandbyQuery
 	5,  // 11: ecp.fsm.v1.Query.keys:type_name -> ecp.fsm.v1.KeysQuery
-	20, // 12: ecp.fsm.v1.Query.tenant:type_name -> ecp.fsm.v1.TenantQuery
-	14, // 13: ecp.fsm.v1.Query.overdue:type_name -> ecp.fsm.v1.OverdueQuery
-	10, // 14: ecp.fsm.v1.Answer.streams:type_name -> ecp.fsm.v1.StreamsAnswer
-	18, // 15: ecp.fsm.v1.Answer.fleet:type_name -> ecp.fsm.v1.FleetAnswer
-	30, // 16: ecp.fsm.v1.Answer.config:type_name -> ecp.fsm.v1.ConfigAnswer
-	35, // 17: ecp.fsm.v1.Answer.retry:type_name -> ecp.fsm.v1.RetryAnswer
-	26, // 18: ecp.fsm.v1.Answer.rollout:type_name -> ecp.fsm.v1.RolloutAnswer
-	37, // 19: ecp.fsm.v1.Answer.asked:type_name -> ecp.fsm.v1.AskedAnswer
-	39, // 20: ecp.fsm.v1.Answer.stranded:type_name -> ecp.fsm.v1.StrandedAnswer
-	41, // 21: ecp.fsm.v1.Answer.source:type_name -> ecp.fsm.v1.SourceAnswer
-	24, // 22: ecp.fsm.v1.Answer.progress:type_name -> ecp.fsm.v1.ProgressAnswer
-	52, // 23: ecp.fsm.v1.Answer.agents:type_name -> ecp.fsm.v1.AgentsAnswer
-	6,  // 24: ecp.fsm.v1.Answer.keys:type_name -> ecp.fsm.v1.KeysAnswer
-	21, // 25: ecp.fsm.v1.Answer.tenant:type_name -> ecp.fsm.v1.TenantAnswer
-	15, // 26: ecp.fsm.v1.Answer.overdue:type_name -> ecp.fsm.v1.OverdueAnswer
-	7,  // 27: ecp.fsm.v1.KeysAnswer.keys:type_name -> ecp.fsm.v1.LoadedKey
-	8,  // 28: ecp.fsm.v1.KeysAnswer.agents:type_name -> ecp.fsm.v1.AgentKeys
-	46, // 29: ecp.fsm.v1.KeysAnswer.proxy_issuers:type_name -> ecp.fsm.v1.KeysAnswer.ProxyIssuersEntry
-	12, // 30: ecp.fsm.v1.StreamsAnswer.streams:type_name -> ecp.fsm.v1.StreamReport
-	11, // 31: ecp.fsm.v1.StreamsAnswer.refusals:type_name -> ecp.fsm.v1.ProxyRefusal
-	16, // 32: ecp.fsm.v1.StreamReport.types:type_name -> ecp.fsm.v1.TypeReport
-	0,  // 33: ecp.fsm.v1.StreamReport.sync:type_name -> ecp.fsm.v1.ProxySync.State
-	13, // 34: ecp.fsm.v1.StreamReport.overdue:type_name -> ecp.fsm.v1.Overdue
-	53, // 35: ecp.fsm.v1.OverdueAnswer.proxies:type_name -> ecp.fsm.v1.ProxyKey
-	22, // 36: ecp.fsm.v1.FleetAnswer.proxies:type_name -> ecp.fsm.v1.ProxySync
-	19, // 37: ecp.fsm.v1.FleetAnswer.omitted:type_name -> ecp.fsm.v1.OmittedProxies
-	47, // 38: ecp.fsm.v1.TenantAnswer.fleets:type_name -> ecp.fsm.v1.TenantAnswer.FleetsEntry
-	0,  // 39: ecp.fsm.v1.ProxySync.state:type_name -> ecp.fsm.v1.ProxySync.State
-	22, // 40: ecp.fsm.v1.RolloutAnswer.others:type_name -> ecp.fsm.v1.ProxySync
-	27, // 41: ecp.fsm.v1.RolloutAnswer.step:type_name -> ecp.fsm.v1.Served
-	27, // 42: ecp.fsm.v1.RolloutAnswer.rest:type_name -> ecp.fsm.v1.Served
-	22, // 43: ecp.fsm.v1.RolloutAnswer.canaries:type_name -> ecp.fsm.v1.ProxySync
-	28, // 44: ecp.fsm.v1.Served.now:type_name -> ecp.fsm.v1.Traffic
-	28, // 45: ecp.fsm.v1.Served.before:type_name -> ecp.fsm.v1.Traffic
-	31, // 46: ecp.fsm.v1.ConfigAnswer.streams:type_name -> ecp.fsm.v1.StreamConfig
-	12, // 47: ecp.fsm.v1.StreamConfig.stream:type_name -> ecp.fsm.v1.StreamReport
-	32, // 48: ecp.fsm.v1.StreamConfig.types:type_name -> ecp.fsm.v1.TypeConfig
-	33, // 49: ecp.fsm.v1.TypeConfig.resources:type_name -> ecp.fsm.v1.ResourceConfig
-	1,  // 50: ecp.fsm.v1.ResourceConfig.status:type_name -> ecp.fsm.v1.ResourceConfig.Status
-	54, // 51: ecp.fsm.v1.AskedQuery.resources:type_name -> ecp.fsm.v1.ResourceKey
-	54, // 52: ecp.fsm.v1.AskedAnswer.lacking:type_name -> ecp.fsm.v1.ResourceKey
-	53, // 53: ecp.fsm.v1.StrandedAnswer.first:type_name -> ecp.fsm.v1.ProxyKey
-	55, // 54: ecp.fsm.v1.SourceQuery.ask:type_name -> ecp.fsm.v1.SourceSpec
-	48, // 55: ecp.fsm.v1.SourceAnswer.heard:type_name -> ecp.fsm.v1.SourceAnswer.HeardEntry
-	56, // 56: ecp.fsm.v1.SourceAnswer.found:type_name -> ecp.fsm.v1.FoundEndpoints
-	49, // 57: ecp.fsm.v1.SourceAnswer.failures:type_name -> ecp.fsm.v1.SourceAnswer.FailuresEntry
-	45, // 58: ecp.fsm.v1.ClusterReport.nodes:type_name -> ecp.fsm.v1.NodeReport
-	44, // 59: ecp.fsm.v1.ClusterReport.backup:type_name -> ecp.fsm.v1.BackupReport
-	43, // 60: ecp.fsm.v1.ClusterReport.archive:type_name -> ecp.fsm.v1.ArchiveReport
-	2,  // 61: ecp.fsm.v1.BackupReport.state:type_name -> ecp.fsm.v1.BackupReport.State
-	18, // 62: ecp.fsm.v1.TenantAnswer.FleetsEntry.value:type_name -> ecp.fsm.v1.FleetAnswer
-	63, // [63:63] is the sub-list for method output_type
-	63, // [63:63] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	22, // 12: ecp.fsm.v1.Query.tenant:type_name -> ecp.fsm.v1.TenantQuery
+	14, // 13: ecp.fsm.v1.Query.secrets:type_name -> ecp.fsm.v1.SecretsQuery
+	16, // 14: ecp.fsm.v1.Query.overdue:type_name -> ecp.fsm.v1.OverdueQuery
+	10, // 15: ecp.fsm.v1.Answer.streams:type_name -> ecp.fsm.v1.StreamsAnswer
+	20, // 16: ecp.fsm.v1.Answer.fleet:type_name -> ecp.fsm.v1.FleetAnswer
+	32, // 17: ecp.fsm.v1.Answer.config:type_name -> ecp.fsm.v1.ConfigAnswer
+	37, // 18: ecp.fsm.v1.Answer.retry:type_name -> ecp.fsm.v1.RetryAnswer
+	28, // 19: ecp.fsm.v1.Answer.rollout:type_name -> ecp.fsm.v1.RolloutAnswer
+	39, // 20: ecp.fsm.v1.Answer.asked:type_name -> ecp.fsm.v1.AskedAnswer
+	41, // 21: ecp.fsm.v1.Answer.stranded:type_name -> ecp.fsm.v1.StrandedAnswer
+	43, // 22: ecp.fsm.v1.Answer.source:type_name -> ecp.fsm.v1.SourceAnswer
+	26, // 23: ecp.fsm.v1.Answer.progress:type_name -> ecp.fsm.v1.ProgressAnswer
+	54, // 24: ecp.fsm.v1.Answer.agents:type_name -> ecp.fsm.v1.AgentsAnswer
+	6,  // 25: ecp.fsm.v1.Answer.keys:type_name -> ecp.fsm.v1.KeysAnswer
+	23, // 26: ecp.fsm.v1.Answer.tenant:type_name -> ecp.fsm.v1.TenantAnswer
+	15, // 27: ecp.fsm.v1.Answer.secrets:type_name -> ecp.fsm.v1.SecretsAnswer
+	17, // 28: ecp.fsm.v1.Answer.overdue:type_name -> ecp.fsm.v1.OverdueAnswer
+	7,  // 29: ecp.fsm.v1.KeysAnswer.keys:type_name -> ecp.fsm.v1.LoadedKey
+	8,  // 30: ecp.fsm.v1.KeysAnswer.agents:type_name -> ecp.fsm.v1.AgentKeys
+	48, // 31: ecp.fsm.v1.KeysAnswer.proxy_issuers:type_name -> ecp.fsm.v1.KeysAnswer.ProxyIssuersEntry
+	12, // 32: ecp.fsm.v1.StreamsAnswer.streams:type_name -> ecp.fsm.v1.StreamReport
+	11, // 33: ecp.fsm.v1.StreamsAnswer.refusals:type_name -> ecp.fsm.v1.ProxyRefusal
+	18, // 34: ecp.fsm.v1.StreamReport.types:type_name -> ecp.fsm.v1.TypeReport
+	0,  // 35: ecp.fsm.v1.StreamReport.sync:type_name -> ecp.fsm.v1.ProxySync.State
+	13, // 36: ecp.fsm.v1.StreamReport.overdue:type_name -> ecp.fsm.v1.Overdue
+	55, // 37: ecp.fsm.v1.OverdueAnswer.proxies:type_name -> ecp.fsm.v1.ProxyKey
+	24, // 38: ecp.fsm.v1.FleetAnswer.proxies:type_name -> ecp.fsm.v1.ProxySync
+	21, // 39: ecp.fsm.v1.FleetAnswer.omitted:type_name -> ecp.fsm.v1.OmittedProxies
+	49, // 40: ecp.fsm.v1.TenantAnswer.fleets:type_name -> ecp.fsm.v1.TenantAnswer.FleetsEntry
+	0,  // 41: ecp.fsm.v1.ProxySync.state:type_name -> ecp.fsm.v1.ProxySync.State
+	24, // 42: ecp.fsm.v1.RolloutAnswer.others:type_name -> ecp.fsm.v1.ProxySync
+	29, // 43: ecp.fsm.v1.RolloutAnswer.step:type_name -> ecp.fsm.v1.Served
+	29, // 44: ecp.fsm.v1.RolloutAnswer.rest:type_name -> ecp.fsm.v1.Served
+	24, // 45: ecp.fsm.v1.RolloutAnswer.canaries:type_name -> ecp.fsm.v1.ProxySync
+	30, // 46: ecp.fsm.v1.Served.now:type_name -> ecp.fsm.v1.Traffic
+	30, // 47: ecp.fsm.v1.Served.before:type_name -> ecp.fsm.v1.Traffic
+	33, // 48: ecp.fsm.v1.ConfigAnswer.streams:type_name -> ecp.fsm.v1.StreamConfig
+	12, // 49: ecp.fsm.v1.StreamConfig.stream:type_name -> ecp.fsm.v1.StreamReport
+	34, // 50: ecp.fsm.v1.StreamConfig.types:type_name -> ecp.fsm.v1.TypeConfig
+	35, // 51: ecp.fsm.v1.TypeConfig.resources:type_name -> ecp.fsm.v1.ResourceConfig
+	1,  // 52: ecp.fsm.v1.ResourceConfig.status:type_name -> ecp.fsm.v1.ResourceConfig.Status
+	56, // 53: ecp.fsm.v1.AskedQuery.resources:type_name -> ecp.fsm.v1.ResourceKey
+	56, // 54: ecp.fsm.v1.AskedAnswer.lacking:type_name -> ecp.fsm.v1.ResourceKey
+	55, // 55: ecp.fsm.v1.StrandedAnswer.first:type_name -> ecp.fsm.v1.ProxyKey
+	57, // 56: ecp.fsm.v1.SourceQuery.ask:type_name -> ecp.fsm.v1.SourceSpec
+	50, // 57: ecp.fsm.v1.SourceAnswer.heard:type_name -> ecp.fsm.v1.SourceAnswer.HeardEntry
+	58, // 58: ecp.fsm.v1.SourceAnswer.found:type_name -> ecp.fsm.v1.FoundEndpoints
+	51, // 59: ecp.fsm.v1.SourceAnswer.failures:type_name -> ecp.fsm.v1.SourceAnswer.FailuresEntry
+	47, // 60: ecp.fsm.v1.ClusterReport.nodes:type_name -> ecp.fsm.v1.NodeReport
+	46, // 61: ecp.fsm.v1.ClusterReport.backup:type_name -> ecp.fsm.v1.BackupReport
+	45, // 62: ecp.fsm.v1.ClusterReport.archive:type_name -> ecp.fsm.v1.ArchiveReport
+	2,  // 63: ecp.fsm.v1.BackupReport.state:type_name -> ecp.fsm.v1.BackupReport.State
+	20, // 64: ecp.fsm.v1.TenantAnswer.FleetsEntry.value:type_name -> ecp.fsm.v1.FleetAnswer
+	65, // [65:65] is the sub-list for method output_type
+	65, // [65:65] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_report_proto_init() }
@@ -4380,6 +4550,7 @@ func file_fsm_fsmpb_report_proto_init() {
 		(*Query_Keys)(nil),
 		(*Query_Probe)(nil),
 		(*Query_Tenant)(nil),
+		(*Query_Secrets)(nil),
 		(*Query_Overdue)(nil),
 	}
 	file_fsm_fsmpb_report_proto_msgTypes[1].OneofWrappers = []any{
@@ -4396,6 +4567,7 @@ func file_fsm_fsmpb_report_proto_init() {
 		(*Answer_Keys)(nil),
 		(*Answer_Probe)(nil),
 		(*Answer_Tenant)(nil),
+		(*Answer_Secrets)(nil),
 		(*Answer_Overdue)(nil),
 	}
 	type x struct{}
@@ -4404,7 +4576,7 @@ func file_fsm_fsmpb_report_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_report_proto_rawDesc), len(file_fsm_fsmpb_report_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   47,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

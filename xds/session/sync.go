@@ -351,6 +351,18 @@ func (s *Session) Subscription(url string) *content.Subscription {
 	return nil
 }
 
+// AcceptedVersion returns the version of a resource that the proxy has accepted, or "".
+func (s *Session) AcceptedVersion(url, name string) string {
+	t := s.find(url)
+	if t == nil {
+		return ""
+	}
+	if i := t.acked.Find(name); i != nil && i.Accepted() {
+		return i.Version
+	}
+	return ""
+}
+
 func laterOf(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a

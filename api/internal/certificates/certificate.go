@@ -43,39 +43,14 @@ const (
 
 // CertificateJSON converts a managed certificate for a response, with its current status.
 func CertificateJSON(st *fsm.State, x *fsmpb.ManagedCertificate) wire.ManagedCertificate {
-	return wire.ManagedCertificate{
-		Name: x.GetName(), Tenant: x.GetTenant(), Names: x.GetSpec().GetNames(), Issuer: x.GetSpec().GetIssuer(), Profile: x.GetSpec().GetProfile(),
-		Fleets: st.CertificateFleets(x.GetTenant(), x.GetName()), Index: x.GetIndex(), At: rest.Time(x.GetAt()), By: x.GetBy(), Status: Status(st, x, time.Now()),
-	}
+	return certificateAt(st, x, time.Now())
 }
 
-// Status returns the progress of a managed certificate. Its secret decides whether it is valid,
-// regardless of who stored that.
-func Status(st *fsm.State, x *fsmpb.ManagedCertificate, now time.Time) wire.CertificateStatus {
-	progress := x.GetProgress()
-	out := wire.CertificateStatus{State: wire.CertificateOrdering, Detail: progress.GetDetail()}
-	if out.Detail != "" && progress.GetFailures() > 0 {
-		out.State = wire.CertificateFailing
+func certificateAt(st *fsm.State, x *fsmpb.ManagedCertificate, now time.Time) wire.ManagedCertificate {
+	return wire.ManagedCertificate{
+		Name: x.GetName(), Tenant: x.GetTenant(), Names: x.GetSpec().GetNames(), Issuer: x.GetSpec().GetIssuer(), Profile: x.GetSpec().GetProfile(),
+		Fleets: st.CertificateFleets(x.GetTenant(), x.GetName()), Index: x.GetIndex(), At: rest.Time(x.GetAt()), By: x.GetBy(), Status: Status(st, x, now),
 	}
-	secret, _ := st.Secret(x.GetTenant(), x.GetName())
-	if secret.GetInfo().GetKind() != "tls_certificate" || len(secret.Info.Certificates) == 0 {
-		return out
-	}
-	leaf := secret.Info.Certificates[0]
-	if leaf.GetSubject() == leaf.GetIssuer() {
-		return out
-	}
-	out.Expires = rest.OptionalTime(leaf.GetNotAfter())
-	names := x509.Certificate{DNSNames: leaf.GetDnsNames()}
-	lacks := func(name string) bool {
-		return !slices.Contains(names.DNSNames, name) && names.VerifyHostname(name) != nil
-	}
-	if leaf.GetNotBefore() <= now.UnixNano() && now.UnixNano() < leaf.GetNotAfter() && !slices.ContainsFunc(x.GetSpec().GetNames(), lacks) {
-		if out.State != wire.CertificateFailing { // a renewal that fails is told while the old certificate holds
-			out.State, out.Renews = wire.CertificateValid, rest.OptionalTime(progress.GetNext())
-		}
-	}
-	return out
 }
 
 // MayUse reports whether one of the caller's fleets may use a certificate.
@@ -91,9 +66,15 @@ func listCertificates(c *rest.Call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	visible := func(x *fsmpb.ManagedCertificate) bool { return MayUse(c, st, x) }
+	state, now := c.Query.Get("state"), time.Now()
+	if state != "" && !slices.Contains(states, state) {
+		return nil, problem.InvalidParameter("state", "must be one of %s", strings.Join(states, ", "))
+	}
+	visible := func(x *fsmpb.ManagedCertificate) bool {
+		return MayUse(c, st, x) && (state == "" || Status(st, x, now).State == state)
+	}
 	return rest.Paginate(p, st.Certificates(c.Param("tenant"), p.After), (*fsmpb.ManagedCertificate).GetName, visible,
-		func(x *fsmpb.ManagedCertificate) wire.ManagedCertificate { return CertificateJSON(st, x) }), nil
+		func(x *fsmpb.ManagedCertificate) wire.ManagedCertificate { return certificateAt(st, x, now) }), nil
 }
 
 func getCertificate(c *rest.Call, st *fsm.State) (any, error) {

@@ -39,7 +39,7 @@ func (s *Service) Routes() []rest.Route {
 		},
 		{
 			Method: http.MethodGet, Pattern: rest.TenantPath + "/certificates", Operation: "listCertificates",
-			Role: rest.Viewer, Scope: rest.ScopeWithin, Query: rest.ListQuery(), Handle: read(listCertificates),
+			Role: rest.Viewer, Scope: rest.ScopeWithin, Query: rest.ListQuery("state"), Handle: read(listCertificates),
 		},
 		{
 			Method: http.MethodGet, Pattern: rest.TenantPath + "/certificates/{certificate}", Operation: "getCertificate",

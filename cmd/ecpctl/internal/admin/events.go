@@ -18,7 +18,7 @@ import (
 // eventKinds completes --kind. ecpctl cannot import the state machine, so a test compares the two.
 const eventKinds = `
 	account_put agent_drained agent_joined agent_removed archive_configured binding_deleted binding_put budget_set
-	certificate_deleted certificate_failed certificate_put certificate_revoked cluster_initialized
+	certificate_deleted certificate_failed certificate_issued certificate_put certificate_revoked cluster_initialized
 	convergence_recorded endpoints_deleted endpoints_discovered endpoints_put fleet_deleted fleet_put
 	invitation_redeemed issuer_deleted issuer_put join_token_put join_token_revoked leader_elected
 	level_raised member_added member_demoted member_moved member_promoted member_removed proxies_retired

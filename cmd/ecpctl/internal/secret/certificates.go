@@ -1,6 +1,7 @@
 package secret
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -16,8 +17,7 @@ import (
 
 // CertificatesCommand returns the command "ecpctl certificates", with the subcommands of other packages.
 func CertificatesCommand(env *cli.Env, others ...*cobra.Command) *cobra.Command {
-	list := certificatesList(env)
-	get := cli.GetOne(list, "Show an automatically renewed certificate", "ecpctl certificates get shop", env.Remote(certificateNames))
+	list, get := certificatesListAndGet(env)
 	return cli.Group(&cobra.Command{
 		Use:        "certificates",
 		Aliases:    []string{"certificate"},
@@ -156,23 +156,26 @@ func AwaitCertificate(ctx context.Context, env *cli.Env, c *client.Client, name 
 func certificateRows(t *cli.Table, items ...wire.ManagedCertificate) {
 	t.Row("NAME", "NAMES", "EXPIRES", "RENEWS", "STATE", "DETAIL")
 	for _, x := range items {
-		t.Row(x.Name, strings.Join(x.Names, ","), cli.TimeOrZero(x.Status.Expires), cli.TimeOrZero(x.Status.Renews), x.Status.State, cli.Advice(x.Status.Detail))
+		s := x.Status
+		next := cmp.Or(s.Renews, s.Retries)
+		t.Row(x.Name, strings.Join(x.Names, ","), cli.TimeOrZero(s.Expires), cli.TimeOrZero(next), s.State, cli.Advice(s.Detail))
 	}
 }
 
-func certificatesList(env *cli.Env) *cobra.Command {
+func certificatesListAndGet(env *cli.Env) (list, get *cobra.Command) {
+	var state string
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List automatically renewed certificates and their status",
 		Example: `  ecpctl certificates list
-  ecpctl certificates list -o yaml`,
+  ecpctl certificates list --state failing -o yaml`,
 		Args: cli.NoArguments,
 		RunE: env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			if len(args) == 1 {
 				one, err := c.GetCertificate(cmd.Context(), args[0])
 				return cli.ShowOne(env, one, err, certificateRows)
 			}
-			all, err := client.Collect(c.Certificates(cmd.Context()))
+			all, err := client.Collect(c.CertificatesInState(cmd.Context(), state))
 			if err := cli.ShowAll(env, all, err, certificateRows); err != nil {
 				return err
 			}
@@ -180,7 +183,13 @@ func certificatesList(env *cli.Env) *cobra.Command {
 			return nil
 		}),
 	}
-	return env.WithCSV(cmd, certificateColumns)
+	list = env.WithCSV(cmd, certificateColumns)
+	get = cli.GetOne(list, "Show an automatically renewed certificate", "ecpctl certificates get shop", env.Remote(certificateNames))
+	list.Long = `List automatically renewed certificates and their status. RENEWS is the time of the next order,
+which for a failing certificate is the next attempt.`
+	list.Flags().StringVar(&state, "state", "", "show only certificates in this `STATE`: ordering, valid or failing")
+	cli.CompleteFlag(list, "state", cli.OneOf("ordering valid failing"))
+	return list, get
 }
 
 func certificatesDelete(env *cli.Env) *cobra.Command {

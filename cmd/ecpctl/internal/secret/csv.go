@@ -8,7 +8,8 @@ import "github.com/org/envoy-control-plane/api/wire"
 const (
 	secretColumns      = "name kind keys expires key_id version at by fleets"
 	pastSecretColumns  = "n kind expires key_id version fleets at until by certificates.fingerprint"
-	certificateColumns = "name names issuer profile fleets status.state status.expires status.renews status.detail at by"
+	certificateColumns = "name names issuer profile fleets status.state status.expires status.renews status.detail at by " +
+		"status.reason status.retries"
 	issuerColumns      = "name directory email local.domains local.expires dns at by"
 )
 

@@ -1,4 +1,4 @@
-package certificates
+package renewal_test
 
 import (
 	"testing"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/renewal"
 )
 
 // TestNextOrder: what the leader has planned counts, unless somebody has stored another certificate or deleted it.
@@ -38,11 +39,11 @@ func TestNextOrder(t *testing.T) {
 		"failing":                 {stored, &fsmpb.CertificateProgress{Next: 5 * day, Version: "other", Failures: 1}, 5 * day},
 		"renewed by hand":         {stored, &fsmpb.CertificateProgress{Version: secret.Version}, 0},
 	} {
-		if got := nextOrder(c.st, &fsmpb.ManagedCertificate{Tenant: "default", Name: "shop", Progress: c.p}); got.UnixNano() != c.want {
+		if got := renewal.NextOrder(c.st, &fsmpb.ManagedCertificate{Tenant: "default", Name: "shop", Progress: c.p}); got.UnixNano() != c.want {
 			t.Errorf("%s: day %v", name, got.UnixNano()/day)
 		}
 	}
-	if got := nextOrder(st, &fsmpb.ManagedCertificate{Tenant: "default", Name: "shop", Progress: &fsmpb.CertificateProgress{Next: 70 * day, Version: "v"}}); !got.IsZero() {
+	if got := renewal.NextOrder(st, &fsmpb.ManagedCertificate{Tenant: "default", Name: "shop", Progress: &fsmpb.CertificateProgress{Next: 70 * day, Version: "v"}}); !got.IsZero() {
 		t.Errorf("deleted: %v", got)
 	}
 }
