@@ -20,15 +20,26 @@ func (t *transition) outdateBaseline(proof *fsmpb.Proof, firstUndone uint64) {
 	}
 }
 
-// mayRestoreUndone reports whether a rollback to a revision may bring back changes that a delivered undo
-// has removed. Their protections are no longer on record.
+// mayRestoreUndone reports whether a rollback to a revision may bring back changes that an undo has
+// removed. Their protections are no longer on record.
 func (t *transition) mayRestoreUndone(f *fsmpb.Fleet, to uint64) bool {
-	for n := f.Proof.Spread; n > to; n-- {
-		rev, kept := t.Revision(f.Tenant, f.Name, n)
+	after := to
+	if t.level >= LevelLosses && to < f.GetProof().GetSpread() {
+		// An older undo may have failed. The protections then stayed in service, but not on record.
+		after = f.GetProof().GetStable()
+	}
+	return t.MayUndo(f, after, f.GetProof().GetSpread(), to)
+}
+
+// MayUndo reports whether one of a fleet's revisions in the range (after, through] undoes a change
+// that the revision target has. A revision that has left the history may have done so.
+func (s *State) MayUndo(f *fsmpb.Fleet, after, through, target uint64) bool {
+	for n := through; n > after; n-- {
+		rev, kept := s.Revision(f.GetTenant(), f.GetName(), n)
 		if !kept {
 			return true
 		}
-		if undone := rev.Info.Undo.GetRevisions(); len(undone) > 0 && undone[0].First <= to {
+		if undone := rev.Info.GetUndo().GetRevisions(); len(undone) > 0 && undone[0].GetFirst() <= target {
 			return true
 		}
 	}

@@ -71,6 +71,19 @@ func TestAbortedUndoRestoresTheBaseline(t *testing.T) {
 	m.wantBaseline(m.fleet().Revision)
 }
 
+// After the failed undo, the protection is no longer on record. An ordinary change may then remove it.
+func TestRollbackRestoresAProtectionThatIsNotOnRecord(t *testing.T) {
+	t.Parallel()
+	m := rollingAt(t, fsm.LevelLosses, 2)
+	m.deliverProtection()
+	m.ok(rollBackTo(1))
+	m.ok(control("edge", fsmpb.ControlRollout_ABORT))
+	m.deliverOther()
+	m.wantBaseline(1)
+	m.ok(control("edge", fsmpb.ControlRollout_ABORT))
+	m.wantBaseline(m.fleet().GetRevision())
+}
+
 func TestRollbackLowersTheBaseline(t *testing.T) {
 	t.Parallel()
 	m := rollingAt(t, fsm.LevelExperiments, 2)
@@ -121,14 +134,19 @@ func (w protectingWalk) advancing() *fsmpb.Command {
 	if rolloutstate.PhaseOf(r) == rolloutstate.Delivering {
 		lacks := func(n uint64) bool { return w.lacks(n, r.To) }
 		replacesBaseline := proof.OutdatedBaseline > 0 && slices.ContainsFunc(rolloutstate.NextBaselines(proof), lacks)
-		verdictOf(c).Protects = lacks(r.From) || replacesBaseline
+		// Below the level, the leader must also protect what a rollback of this rollout would restore.
+		isUnnoticed := w.state.FeatureLevel() < fsm.LevelLosses && !w.state.MayUndo(w.fleet(), r.From, r.To, r.From)
+		lacksPrevious := func(n uint64) bool { return w.lacks(n, r.From) }
+		guardsRollback := proof.OutdatedBaseline > 0 && isUnnoticed &&
+			slices.ContainsFunc(rolloutstate.NextBaselines(proof), lacksPrevious)
+		verdictOf(c).Protects = lacks(r.From) || replacesBaseline || guardsRollback
 	}
 	return c
 }
 
 func (w protectingWalk) next() *fsmpb.Command {
 	unique := fmt.Sprint(len(w.log))
-	switch w.random.IntN(16) {
+	switch w.random.IntN(17) {
 	case 0, 1:
 		return change("edge", resource(fsm.TypeCluster, "login"+unique, "x"))
 	case 2:
@@ -147,15 +165,27 @@ func (w protectingWalk) next() *fsmpb.Command {
 		return verdict("edge", w.running().GetTo(), w.running().GetStep(), fsmpb.RolloutVerdict_FAIL)
 	case 8:
 		return anyOf(w.rolloutWalk, verdict("edge", w.fleet().Proof.Baking, 0, fsmpb.RolloutVerdict_BAKED), w.experimentVerdict())
+	case 9:
+		return w.removingLogin()
 	default:
 		return w.advancing()
 	}
 }
 
+// removingLogin returns an ordinary write that removes one of the newest revision's logins, if it has any.
+func (w protectingWalk) removingLogin() *fsmpb.Command {
+	c := change("edge", resource(fsm.TypeListener, "l", fmt.Sprint(len(w.log))))
+	if logins := slices.Collect(w.revision(0).Resources(fsm.TypeCluster)); len(logins) > 0 {
+		c.GetChangeFleet().Delete = []*fsmpb.ResourceKey{{TypeUrl: fsm.TypeCluster, Name: anyOf(w.rolloutWalk, logins...).GetName()}}
+	}
+	return c
+}
+
 func TestBaselineHasEveryDeliveredProtection(t *testing.T) {
 	t.Parallel()
 	for seed := range (short.Tiers{Quick: 200, Full: 1000, Soak: 50000}).Seeds(t) {
-		w := protectingWalk{newRolloutWalk(t, seed, fsm.LevelExperiments)}
+		levels := []uint32{fsm.LevelExperiments, fsm.LevelLosses}
+		w := protectingWalk{newRolloutWalk(t, seed, levels[seed%2])}
 		w.configure(&fsmpb.FleetSettings{RevisionHistoryLimit: anyOf[uint32](w.rolloutWalk, 1, 3, 0)})
 		w.complete("1")
 		for range 60 {
