@@ -69,45 +69,6 @@ func TestStarvationAfterALossSuggestsAQueue(t *testing.T) {
 	})
 }
 
-// The verdict that replaces a fleet's only canary counts no proxy, so no later revision is queued.
-func TestStarvationAfterAReplacementIsReported(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		p, _ := newRestartingFleet(t, 1)
-		p.change(numberedCluster(2))
-		rollout, _ := p.ledger.st.Rollout("default", "edge", 0)
-		canary, _ := p.ledger.st.Proxy("default", rollout.GetTrial().GetCanaries()[0])
-		report(t, p.ledger, 100, &fsmpb.ProxyReport{
-			Tenant: "default", Id: canary.GetId(), Stream: canary.GetStreams()[0].GetNumber(),
-			Report: &fsmpb.ProxyReport_Disconnected_{Disconnected: &fsmpb.ProxyReport_Disconnected{Last: true}},
-		})
-		time.Sleep(30 * time.Second)
-		p.decide(&fsmpb.RolloutVerdict{To: 2, Action: fsmpb.RolloutVerdict_REPLACE, Gone: []string{canary.GetId()}})
-
-		written := 2
-		writeAfter := func(d time.Duration) string {
-			time.Sleep(d)
-			written++
-			p.change(numberedCluster(written))
-			return string(p.get(problemsPath).raw)
-		}
-		for range 24 {
-			if body := writeAfter(time.Second); strings.Contains(body, "RolloutStarved") {
-				t.Fatalf("the rollout is starved before five periods: %s", body)
-			}
-		}
-		contains(t, writeAfter(time.Second), "RolloutStarved", "for 25s", "write less often")
-		if body := writeAfter(time.Hour); strings.Contains(body, "RolloutStarved") {
-			t.Errorf("a single write starves the rollout: %s", body)
-		}
-
-		rollout, _ = p.ledger.st.Rollout("default", "edge", 0)
-		replacement := rollout.GetTrial().GetReplacement()
-		p.reportPending(1, replacement)
-		contains(t, writeAfter(time.Second), "RolloutStarved", "1 proxy ("+replacement+") ")
-	})
-}
-
 // reportPending makes the nodes report that these proxies have accepted only an old revision.
 func (r *rig) reportPending(revision uint64, ids ...string) {
 	fleet := &fsmpb.FleetAnswer{}

@@ -61,7 +61,8 @@ func TestBaselineKeepsALoginThatAnEarlierProtectedRevisionLacks(t *testing.T) {
 
 // After the failed undo, the login is no longer on record, and an ordinary change removes it.
 func TestBaselineRegainsALoginWhenItsRemovalIsAborted(t *testing.T) {
-	scripted(t, "aaa", func(w *world) {
+	t.Parallel()
+	scenario := func(w *world) {
 		open, _ := w.state.Revision("default", "edge", 1)
 		w.deliverLogin()
 		w.rollBackTo(1)
@@ -75,7 +76,11 @@ func TestBaselineRegainsALoginWhenItsRemovalIsAborted(t *testing.T) {
 		if !addsLogin(open, served) || !addsLogin(open, baseline) {
 			w.t.Errorf("the served revision has the login: %t, but the proof is %v", addsLogin(open, served), w.fleet().Proof)
 		}
-	})
+	}
+	// The leader prevents that below the level, and Apply from then on.
+	for _, level := range []uint32{fsm.LevelLosses - 1, fsm.LevelLosses} {
+		inWorldAt(t, level, 1, "aaa", scenario)
+	}
 }
 
 func (w *world) rollBackTo(revision uint64) {

@@ -87,9 +87,7 @@ func TestBaselineOutlastsAFailedUndo(t *testing.T) {
 	scripted(t, "aaa", func(w *world) {
 		w.put(fsm.TypeCluster, "login", "on")
 		w.arrives(0, 5)
-		w.apply(&fsmpb.Command{Op: &fsmpb.Command_RollbackFleet{RollbackFleet: &fsmpb.RollbackFleet{
-			Tenant: "default", Fleet: "edge", To: 1, Force: true,
-		}}})
+		w.rollBackTo(1)
 		w.control(fsmpb.ControlRollout_ABORT)
 		w.change()
 		w.arrives(0, 5)

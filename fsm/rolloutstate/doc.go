@@ -46,15 +46,21 @@
 // The proxies:
 //
 //   - canary: a proxy that must accept the revision before a step passes.
-//   - trial: a step's canaries, and its losses.
-//   - loss: a proxy that has disconnected after it received the revision on trial.
+//   - trial: a step's canaries, and its absences.
+//   - absence: the record of a proxy that has disconnected after it received the revision on trial.
+//   - away: it can say nothing about that revision, because it is disconnected, held or sick. Only
+//     fsm.State.IsAway decides that.
+//   - lost: it has an absence, and is away (fsm.State.Losses).
+//   - crash: a restart whose process ended its mTLS connection without close_notify. That is evidence,
+//     not proof: a TCP proxy in between can drop the alert.
+//   - loop: three restarts with revisions of the span, or two quick crashes with the newest one. Only
+//     the leader decides that, in the method loops of cluster/rollout/internal/restarts.
 //   - experiment: the roles that the leader has given to a fleet's restarting proxies, to find out
 //     whether a revision crashes them. A proxy with a role is a subject.
 //   - held: the proxy gets the baseline instead of its assigned revision.
 //   - released: an operator has ended the hold. After a write, it lasts until that write reaches the proxy.
-//   - proven crash: a restart whose process ended its mTLS connection without close_notify.
 //   - sick: it keeps restarting even with the baseline.
-//   - set aside: it is no canary, because it is a subject that has not been cleared.
+//   - set aside: it is not chosen as a canary, because it is a subject that has not been cleared.
 //   - flapping: it has recently restarted twice with a stable revision.
 //   - stalled: its Envoy is connected, but has a stuck thread.
 //

@@ -78,31 +78,6 @@ func IsStarved(f *fsmpb.Fleet, running *fsmpb.Rollout) bool {
 	return late >= starvedPeriods
 }
 
-// StarvedReplacementSince returns the log time since which newer revisions have kept a replacement
-// canary from finishing, or 0 if that is not long enough for starvation. previous is the rollout that r
-// has superseded. All arguments may be nil.
-//
-// IsStarved misses this case. A step whose canaries were all lost counts no proxy until its next
-// verdict, so the rollout is not under way, and neither queues revisions nor passes on its delay.
-func StarvedReplacementSince(r, previous *fsmpb.Rollout, canary *fsmpb.Proxy) int64 {
-	if r.GetPendingSince() == 0 || !IsOpen(r) {
-		return 0
-	}
-	isUncounted := IsProgressing(r) && r.GetSteps()[r.GetStep()].GetProxies() == 0
-	if !isUncounted || len(canary.GetStreams()) == 0 {
-		return 0
-	}
-	since := max(r.GetTrial().GetSince(), ConnectedAt(canary))
-	restarted := min(r.GetStartedAt(), r.GetSteps()[0].GetSince())
-	isLate := time.Duration(restarted-since) >= (fixPeriods+starvedPeriods)*periodOf(r)
-	// A single write, as after a pause, is no starvation.
-	isBusy := time.Duration(restarted-previous.GetStartedAt()) <= periodOf(r)
-	if !isLate || !isBusy {
-		return 0
-	}
-	return since
-}
-
 // periodsUntil returns the number of periods from a rollout's oldest change to a log time.
 func periodsUntil(r *fsmpb.Rollout, at int64) int64 {
 	return (at - r.GetPendingSince()) / int64(periodOf(r))

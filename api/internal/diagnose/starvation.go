@@ -20,36 +20,16 @@ const slowAfter = 2 * time.Second
 // checkStarvation adds a note if none of a fleet's rollouts finishes before the next change restarts it.
 func (t *tenantCheckup) checkStarvation(ctx context.Context, f *fsmpb.Fleet) {
 	r, _ := t.st.RunningRollout(f)
-	since := r.GetPendingSince()
-	blameWriters := t.blameWriters
 	if !rolloutstate.IsStarved(f, r) {
-		// No setting makes revisions queue behind a starved replacement.
-		blameWriters = t.blameRate
-		since = t.starvedReplacementSince(r)
-	}
-	if since == 0 {
 		return
 	}
 	reason, next := t.blameSlowProxies(ctx, f, r)
 	if reason == "" {
-		reason, next = blameWriters(f, r)
+		reason, next = t.blameWriters(f, r)
 	}
-	waited := t.now.Sub(time.Unix(0, since)).Round(time.Second)
+	waited := t.now.Sub(time.Unix(0, r.GetPendingSince())).Round(time.Second)
 	cause := fmt.Sprintf("no rollout has finished for %s, because %s", waited, reason)
 	t.Add(diagnosis.RolloutStarved, diagnosis.Fleet(t.tenant, f.GetName()), cause, next)
-}
-
-// starvedReplacementSince returns since when changes have kept restarting a rollout that has replaced
-// a lost canary, or 0. r may be nil.
-func (t *tenantCheckup) starvedReplacementSince(r *fsmpb.Rollout) int64 {
-	for _, id := range r.GetTrial().GetCanaries() {
-		canary, _ := t.st.Proxy(t.tenant, id)
-		previous, _ := t.st.Rollout(t.tenant, r.GetFleet(), r.GetTo()-1)
-		if since := rolloutstate.StarvedReplacementSince(r, previous, canary); since > 0 {
-			return since
-		}
-	}
-	return 0
 }
 
 func (t *tenantCheckup) blameWriters(f *fsmpb.Fleet, r *fsmpb.Rollout) (reason, next string) {
@@ -57,10 +37,6 @@ func (t *tenantCheckup) blameWriters(f *fsmpb.Fleet, r *fsmpb.Rollout) (reason, 
 		reason = `each change restarts it; if each change is safe without the others, set "changes: independent"`
 		return reason, t.ecpctl("create", "fleet", f.GetName(), "--changes", wire.ChangesIndependent)
 	}
-	return t.blameRate(f, r)
-}
-
-func (t *tenantCheckup) blameRate(f *fsmpb.Fleet, _ *fsmpb.Rollout) (reason, next string) {
 	reason = "each change restarts it; write less often, or promote the rollout"
 	return reason, t.ecpctl("rollout", "promote", "--full", "--fleet", f.GetName())
 }
