@@ -79,12 +79,23 @@ func TestFleetAwaitsApproval(t *testing.T) {
 		if f := decoded[wire.Fleet](r.get(fleetPath), 200); f.AwaitsApproval != awaits {
 			t.Errorf("%s: got %+v", when, f)
 		}
+		// The console titles a stopped rollout "awaits approval" if it is only a note.
+		isNote := func(p wire.StatusProblem) bool { return p.Code == "RolloutStopped" }
+		if status := decoded[wire.Status](r.get(problemsPath), 200); slices.ContainsFunc(status.Notes, isNote) != awaits {
+			t.Errorf("%s: the status is %+v", when, status)
+		}
 	}
 	r.post(rolloutPath+"/pause", "").is(200)
 	want("paused before the step's checks have passed", false)
 	r.post(rolloutPath+"/resume", "").is(200)
 	r.verdict(fsmpb.RolloutVerdict_PAUSE, &fsmpb.Gate{Name: "approval", Result: fsmpb.Gate_INCONCLUSIVE})
 	want("at the approval", true)
+	r.post(rolloutPath+"/resume", "").is(200)
+	r.post(rolloutPath+"/pause", "").is(200)
+	want("paused while the checks run again", false)
+	r.post(rolloutPath+"/resume", "").is(200)
+	r.verdict(fsmpb.RolloutVerdict_PAUSE, &fsmpb.Gate{Name: "approval", Result: fsmpb.Gate_INCONCLUSIVE})
+	want("at the approval again", true)
 	r.post(rolloutPath+"/promote", "").is(200)
 	want("after the approval", false)
 }

@@ -39,7 +39,7 @@ func (s *Service) fleetJSON(ctx context.Context, st *fsm.State, f *fsmpb.Fleet, 
 		Name: f.GetName(), Tenant: f.GetTenant(), Revision: f.GetRevision(), Index: f.GetIndex(),
 		Stable: f.GetProof().GetStable(), State: rolloutState(last), Reason: cmp.Or(SiteReason(st, last), waitsFor(last, n)),
 		Labels: rest.LabelsJSON(f.GetLabels()), Settings: settingsJSON(f.GetSettings()),
-		Proxies: n.all, Connected: n.connected, Rejected: n.rejected, AwaitsApproval: awaitsApproval(last),
+		Proxies: n.all, Connected: n.connected, Rejected: n.rejected, AwaitsApproval: AwaitsApproval(last),
 		NeedsRetranslation: s.deps.Translations.NeedsRetranslation(ctx, st, f.GetTenant(), f.GetName()),
 	}
 	if result := cmp.Or(CulpritOf(st, last), last).GetSites().GetResult(); result >= fsmpb.SiteCheck_SUSPECT && out.State != wire.RolloutDegraded {

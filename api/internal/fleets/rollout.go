@@ -218,9 +218,9 @@ func rolloutJSON(r *fsmpb.Rollout) wire.Rollout {
 	return out
 }
 
-// awaitsApproval reports whether only an approval is missing from a rollout's step. A step that was paused
+// AwaitsApproval reports whether only an approval is missing from a rollout's step. A step that was paused
 // earlier, or for another reason, needs to be resumed instead. r may be nil.
-func awaitsApproval(r *fsmpb.Rollout) bool {
+func AwaitsApproval(r *fsmpb.Rollout) bool {
 	if rolloutstate.PhaseOf(r) != rolloutstate.Paused {
 		return false
 	}
