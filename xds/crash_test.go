@@ -58,7 +58,7 @@ func (f *fixture) startMortal(creds credentials.TransportCredentials) *mortalPro
 // die closes the socket without close_notify, as the kernel does for a process that has crashed.
 func (p *mortalProxy) die() { _ = p.socket.Close() }
 
-func TestProofOfACrash(t *testing.T) {
+func TestEvidenceOfACrash(t *testing.T) {
 	t.Parallel()
 	const lifetime = time.Hour
 	for name, c := range map[string]struct {

@@ -66,7 +66,7 @@ type ProxyRestart struct {
 	// UptimeSeconds can be too high, because nodes report a disconnection late.
 	UptimeSeconds int64 `json:"uptime_seconds"`
 	// Crashed means that the process ended its mTLS connection without close_notify, as Envoy does if it
-	// crashes or is killed. False proves nothing.
+	// crashes or is killed. A load balancer can also drop that alert. False proves nothing.
 	Crashed bool `json:"crashed,omitempty"`
 }
 

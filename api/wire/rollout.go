@@ -22,7 +22,7 @@ const (
 const (
 	// CauseRejected means that proxies rejected the change.
 	CauseRejected = "rejected"
-	// CauseLost means that proxies disconnected after they received the change, and did not return.
+	// CauseLost means that proxies disconnected after they received the change, and did not return or are held.
 	CauseLost = "lost"
 	// CauseRestarted means that one proxy kept restarting.
 	CauseRestarted = "restarted"
@@ -127,7 +127,7 @@ type Rollout struct {
 	KeptSince uint64 `json:"kept_since,omitempty"`
 	// Cause is one of the causes above, if the rollout has failed.
 	Cause string `json:"cause,omitempty"`
-	// Lost lists the proxies that disconnected after they received the change, and did not return.
+	// Lost lists the proxies that disconnected after they received the change, and did not return or are held.
 	Lost []string `json:"lost,omitempty"`
 	// Restored is the revision that the fleet was rolled back to, and Reverted lists the later ones.
 	Restored uint64   `json:"restored,omitempty"`

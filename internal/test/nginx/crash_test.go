@@ -42,7 +42,7 @@ func startCertifiedCluster(t *testing.T) (cluster *local.Cluster, authorities st
 }
 
 // nginx passes on both close_notify and its absence, so a node can tell a stop from a crash.
-func TestProofOfACrashPassesThrough(t *testing.T) {
+func TestEvidenceOfACrashPassesThrough(t *testing.T) {
 	cluster, authorities := startCertifiedCluster(t)
 	f := startFront(t, cluster, nil)
 	c := f.client()
