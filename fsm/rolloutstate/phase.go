@@ -134,3 +134,16 @@ func CheckTransition(before, after *fsmpb.Rollout) error {
 	}
 	return fmt.Errorf("the rollout of revision %d must not move from the phase %q to %q", after.To, from, to)
 }
+
+// ApprovalGate is the last check of a step that needs an approval. It stays inconclusive.
+const ApprovalGate = "approval"
+
+// AwaitsApproval reports whether only an approval is missing from a rollout's step. A step that was
+// paused earlier, or has failed since, needs another command. r may be nil.
+func AwaitsApproval(r *fsmpb.Rollout) bool {
+	if PhaseOf(r) != Paused || r.GetCause() != fsmpb.Rollout_CAUSE_UNSPECIFIED {
+		return false
+	}
+	isApproval := func(g *fsmpb.Gate) bool { return g.GetName() == ApprovalGate }
+	return slices.ContainsFunc(r.GetSteps()[r.GetStep()].GetGates(), isApproval)
+}

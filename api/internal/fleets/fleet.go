@@ -13,6 +13,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/fsm/rolloutstate"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
 )
 
@@ -39,7 +40,7 @@ func (s *Service) fleetJSON(ctx context.Context, st *fsm.State, f *fsmpb.Fleet, 
 		Name: f.GetName(), Tenant: f.GetTenant(), Revision: f.GetRevision(), Index: f.GetIndex(),
 		Stable: f.GetProof().GetStable(), State: rolloutState(last), Reason: cmp.Or(SiteReason(st, last), waitsFor(last, n)),
 		Labels: rest.LabelsJSON(f.GetLabels()), Settings: settingsJSON(f.GetSettings()),
-		Proxies: n.all, Connected: n.connected, Rejected: n.rejected, AwaitsApproval: AwaitsApproval(last),
+		Proxies: n.all, Connected: n.connected, Rejected: n.rejected, AwaitsApproval: rolloutstate.AwaitsApproval(last),
 		NeedsRetranslation: s.deps.Translations.NeedsRetranslation(ctx, st, f.GetTenant(), f.GetName()),
 	}
 	if result := cmp.Or(CulpritOf(st, last), last).GetSites().GetResult(); result >= fsmpb.SiteCheck_SUSPECT && out.State != wire.RolloutDegraded {

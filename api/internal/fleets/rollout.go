@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -22,9 +21,6 @@ import (
 
 // gateInEffect is the check whether the proxies have all that a change needs; cluster/rollout makes it.
 const gateInEffect = "in effect"
-
-// gateApproval is the last check of a step that needs an approval. It stays inconclusive.
-const gateApproval = "approval"
 
 // maxNamedUnused is how many unused resources it names.
 const maxNamedUnused = 3
@@ -216,16 +212,6 @@ func rolloutJSON(r *fsmpb.Rollout) wire.Rollout {
 		out.Steps = append(out.Steps, j)
 	}
 	return out
-}
-
-// AwaitsApproval reports whether only an approval is missing from a rollout's step. A step that was paused
-// earlier, or for another reason, needs to be resumed instead. r may be nil.
-func AwaitsApproval(r *fsmpb.Rollout) bool {
-	if rolloutstate.PhaseOf(r) != rolloutstate.Paused {
-		return false
-	}
-	isApproval := func(g *fsmpb.Gate) bool { return g.GetName() == gateApproval }
-	return slices.ContainsFunc(r.GetSteps()[r.GetStep()].GetGates(), isApproval)
 }
 
 // maxReverted is the number of reverted revisions that a response lists. Older ones are omitted.

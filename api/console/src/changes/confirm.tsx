@@ -26,8 +26,9 @@ export function placeOf(selector: string): string {
   return selector.split(",").map((term) => term.trim().replace(/^(region|zone)=(?=[^=])/, "$1 ")).join(", ");
 }
 
+/** A rollout that fails while it waits keeps the gate of its approval. */
 export function awaitsApproval(r: Rollout): boolean {
-  return r.state === "Paused" && stepOf(r).gates.some((g) => g.name === "approval" && g.result === "Inconclusive");
+  return r.state === "Paused" && !r.cause && stepOf(r).gates.some((g) => g.name === "approval" && g.result === "Inconclusive");
 }
 
 /** Says why an action no longer has the effect that was shown, or returns "". A rollback does not depend on the step. */
