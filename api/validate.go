@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"maps"
+	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -41,6 +42,36 @@ func parseQuery(c *rest.Call) error {
 	}
 	c.Query = query
 	return nil
+}
+
+// checkConditionalHeaders refuses a write with one of HTTP's preconditions. No write honours them, and the
+// client relies on its condition. The status is not 412, which would invite the client to try again.
+func checkConditionalHeaders(c *rest.Call) error {
+	isRead := c.Route.Method == http.MethodGet || c.Route.Role == rest.Viewer
+	if isRead {
+		return nil
+	}
+	for _, name := range []string{"If-Match", "If-None-Match", "If-Unmodified-Since", "If-Modified-Since", "If-Range"} {
+		if len(c.Request.Header.Values(name)) > 0 {
+			p := problem.New(wire.CodeInvalidParameter, "writes do not support the header %s, so nothing was written", name)
+			p.Errors = []wire.FieldError{{Path: "header." + name, Detail: preconditionAdvice(c.Route)}}
+			return p
+		}
+	}
+	return nil
+}
+
+// preconditionAdvice says how to make a write conditional.
+func preconditionAdvice(r *rest.Route) string {
+	for _, name := range []string{"expect_version", "expect_revision"} {
+		if slices.Contains(r.Query, name) {
+			return "use the query parameter " + name + " instead"
+		}
+	}
+	if r.Precondition != "" {
+		return "use the field " + r.Precondition + " in the body instead"
+	}
+	return r.Operation + " has no precondition; remove the header"
 }
 
 // isText reports whether Postgres can hold a text. If not, the refusal names the parameter, which the archive

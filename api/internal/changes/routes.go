@@ -12,12 +12,14 @@ func (s *Service) Routes() []rest.Route {
 	return []rest.Route{
 		{
 			Method: http.MethodPost, Pattern: rest.FleetPath + "/changes", Operation: "changeFleet",
-			Role: rest.Operator, Scope: rest.ScopeFleet,
+			Precondition: "expect_revision",
+			Role:         rest.Operator, Scope: rest.ScopeFleet,
 			Query: []string{"create", "probe", "dry_run", "force", "content"}, Handle: s.changeFleet,
 		},
 		{
 			Method: http.MethodPost, Pattern: rest.TenantPath + "/apply", Operation: "applyResources",
-			Role: rest.Operator, Scope: rest.ScopeWithin,
+			Precondition: "expect_revision",
+			Role:         rest.Operator, Scope: rest.ScopeWithin,
 			Query: []string{"fleet", "create", "probe", "dry_run", "force", "content"}, Handle: s.applyBundle,
 		},
 		{
@@ -27,12 +29,14 @@ func (s *Service) Routes() []rest.Route {
 		},
 		{
 			Method: http.MethodPost, Pattern: rest.FleetPath + "/rollback", Operation: "rollbackFleet",
-			Role: rest.Operator, Scope: rest.ScopeFleet,
+			Precondition: "expect_revision",
+			Role:         rest.Operator, Scope: rest.ScopeFleet,
 			Query: []string{"dry_run", "force", "content"}, Handle: s.rollbackFleet,
 		},
 		{
 			Method: http.MethodPost, Pattern: rest.FleetPath + "/revert", Operation: "revertRevision",
-			Role: rest.Operator, Scope: rest.ScopeFleet,
+			Precondition: "expect_revision",
+			Role:         rest.Operator, Scope: rest.ScopeFleet,
 			Query: []string{"probe", "dry_run", "force", "content"}, Handle: s.revertRevision,
 		},
 		{

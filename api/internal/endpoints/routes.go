@@ -34,7 +34,8 @@ func (s *Service) Routes() []rest.Route {
 		},
 		{
 			Method: http.MethodPost, Pattern: rest.TenantPath + "/endpoints/{service}/rollback", Operation: "rollbackEndpoints",
-			Role: rest.Operator, Scope: rest.ScopeWithin, Query: []string{"dry_run", "part"}, Handle: s.rollbackEndpoints,
+			Precondition: "expect_version",
+			Role:         rest.Operator, Scope: rest.ScopeWithin, Query: []string{"dry_run", "part"}, Handle: s.rollbackEndpoints,
 		},
 		{
 			Method: http.MethodGet, Pattern: rest.TenantPath + "/sources", Operation: "listSources",

@@ -39,7 +39,8 @@ func (s *Service) Routes() []rest.Route {
 		},
 		{
 			Method: http.MethodPost, Pattern: rest.TenantPath + "/secrets/{secret}/rollback", Operation: "rollbackSecret",
-			Role: rest.Operator, Scope: rest.ScopeWithin,
+			Precondition: "expect_version",
+			Role:         rest.Operator, Scope: rest.ScopeWithin,
 			Query: []string{"dry_run"}, Handle: seal.Require(s.deps.Sealer, s.rollbackSecret),
 		},
 	}

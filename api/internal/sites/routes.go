@@ -29,7 +29,8 @@ func (s *Service) Routes() []rest.Route {
 		},
 		{
 			Method: http.MethodPut, Pattern: rest.FleetPath + "/sites", Operation: "putSites",
-			Role: rest.Operator, Scope: rest.ScopeFleet,
+			Precondition: "expect_version",
+			Role:         rest.Operator, Scope: rest.ScopeFleet,
 			Query:  []string{"probe", "prune", "dry_run", "force", "content", "create", "keep_certificate"},
 			Handle: s.putSites,
 		},
