@@ -59,10 +59,13 @@ func newFilter(f *trafficpb.RequestFilter, node string, now time.Time) *filter {
 	if f.SinceMs > 0 && f.SinceMs < maxAge.Milliseconds() {
 		age = time.Duration(f.SinceMs) * time.Millisecond
 	}
-	out := &filter{RequestFilter: f, host: names.Site(f.Host), after: max(now.Add(-age).UnixNano(), position(f.After, node))}
+	out := &filter{RequestFilter: f, host: hostKey(f.Host), after: max(now.Add(-age).UnixNano(), position(f.After, node))}
 	out.clients, _ = netip.ParsePrefix(f.Clients) // an invalid range contains nothing
 	return out
 }
+
+// hostKey is equal for the spellings of a hostname that a client may send.
+func hostKey(host string) string { return strings.TrimSuffix(names.Site(host), ".") }
 
 func (f *filter) matchesStatus(status uint32) bool {
 	return f.EndStatus == 0 || status >= f.MinStatus && status < f.EndStatus
@@ -72,7 +75,7 @@ func (f *filter) matches(e *trafficpb.Request) bool {
 	switch {
 	case !f.matchesStatus(e.Status), !strings.HasPrefix(e.Path, f.PathPrefix), f.RequestId != "" && e.RequestId != f.RequestId:
 		return false
-	case f.Host != "" && (f.host == "" || e.Site != f.host && names.Site(e.Host) != f.host):
+	case f.Host != "" && (f.host == "" || e.Site != f.host && hostKey(e.Host) != f.host):
 		return false
 	case f.Clients == "":
 		return true

@@ -78,6 +78,15 @@ func ParseHost(text string) (string, error) {
 	return host, err
 }
 
+// NormalizeHost is like [ParseHost], for a lookup. Raw sites and requests may have names that no site of
+// this package can have, which it leaves unchanged.
+func NormalizeHost(text string) string {
+	if host, err := ParseHost(text); err == nil {
+		return host
+	}
+	return text
+}
+
 // isSocket reports whether a target is a Unix socket, in the notation of Caddy or nginx.
 func isSocket(target string) bool {
 	return strings.HasPrefix(target, "/") || strings.HasPrefix(target, "unix:/") || strings.HasPrefix(target, "unix//")

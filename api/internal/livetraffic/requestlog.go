@@ -19,6 +19,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
 	"github.com/org/envoy-control-plane/internal/requestlog"
+	"github.com/org/envoy-control-plane/internal/site"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
@@ -97,7 +98,7 @@ func requestFilter(c *rest.Call, p rest.Page) (*trafficpb.RequestFilter, error) 
 		return nil, problem.InvalidParameter("since", "must be a positive duration such as 10m, not %q", c.Query.Get("since"))
 	}
 	out := &trafficpb.RequestFilter{
-		Host: c.Query.Get("host"), PathPrefix: c.Query.Get("path"), RequestId: c.Query.Get("request_id"),
+		Host: site.NormalizeHost(c.Query.Get("host")), PathPrefix: c.Query.Get("path"), RequestId: c.Query.Get("request_id"),
 		SinceMs: since.Milliseconds(), Limit: uint32(p.Limit),
 	}
 	if out.MinStatus, out.EndStatus, err = statusRange(c.Query.Get("status")); err != nil {

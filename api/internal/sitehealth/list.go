@@ -19,7 +19,6 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/fsm/rolloutstate"
-	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/requestlog"
 	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
@@ -210,9 +209,9 @@ func (s *Service) findSites(c *rest.Call, st *fsm.State, f *fsmpb.Fleet, host, s
 	}
 	out := &siteFleet{Fleet: f, revision: rev, all: list, sites: list.Sites}
 	if host != "" {
-		out.sites = list.Find(names.Site(host))
+		out.sites = list.Find(siteName(list.SiteList, host))
 	}
-	if search = strings.ToLower(search); search != "" {
+	if search = searchText(search); search != "" {
 		out.sites = slices.DeleteFunc(slices.Clone(out.sites), func(x *explain.Site) bool { return !strings.Contains(x.Host, search) })
 	}
 	return out, nil

@@ -8,7 +8,6 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/probe"
 	"github.com/org/envoy-control-plane/internal/probe/preflight"
 )
@@ -24,7 +23,11 @@ func (s *Service) probeSite(c *rest.Call) (*rest.Response, error) {
 	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, err
 	}
-	tenant, fleet, host := c.Param("tenant"), c.Param("fleet"), names.Site(c.Param("host"))
+	host, err := s.resolveHost(c, st, c.Param("host"))
+	if err != nil {
+		return nil, err
+	}
+	tenant, fleet := c.Param("tenant"), c.Param("fleet")
 	f, exists := st.Fleet(tenant, fleet)
 	if !exists {
 		return nil, rest.FleetNotFound(tenant, fleet)

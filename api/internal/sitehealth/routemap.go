@@ -10,7 +10,6 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 )
 
@@ -29,10 +28,14 @@ func (s *Service) getRouteMap(c *rest.Call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	host, err := s.resolveHost(c, st, c.Query.Get("host"))
+	if err != nil {
+		return nil, err
+	}
 	offset, err := strconv.ParseUint(cmp.Or(p.After, "0"), 10, 31)
 	query := explain.MapQuery{
 		Search: c.Query.Get("search"), Pin: c.Query.Get("pin"), First: c.Query["first"], Offset: int(offset), Limit: p.Limit,
-		Host: names.Site(c.Query.Get("host")), Describe: describe,
+		Host: host, Describe: describe,
 	}
 	switch {
 	case err != nil:
@@ -77,7 +80,7 @@ func (s *Service) addRouteTraffic(c *rest.Call, st *fsm.State, out *wire.RouteMa
 	}
 	for _, l := range out.Listeners {
 		for _, h := range l.Hosts {
-			site := f.all.Find(names.Site(cmp.Or(c.Query.Get("host"), h.Hostnames[0])))
+			site := f.all.Find(siteName(f.all.SiteList, cmp.Or(c.Query.Get("host"), h.Hostnames[0])))
 			for i, route := range h.Routes {
 				if route.Metrics != nil && site != nil {
 					h.Routes[i].Traffic = new(f.live.Rule(site[0], route.Name, route.Metrics))

@@ -22,15 +22,6 @@ func WithASCIIHost(text string) string {
 	return text
 }
 
-// ASCIIHost normalizes a hostname as expose does. Raw sites and requests may have names that expose
-// would refuse, which it leaves unchanged.
-func ASCIIHost(host string) string {
-	if ascii, err := site.ParseHost(host); err == nil {
-		return ascii
-	}
-	return host
-}
-
 // SiteHosts looks up the hostnames of the sites in the line's --fleet, or in all fleets.
 func SiteHosts(ctx context.Context, c *client.Client, l PartialLine) (hosts []string, err error) {
 	page, err := c.Sites(ctx, client.SitesQuery{Fleet: l.Flag("fleet"), Limit: wire.MaxLimit})

@@ -23,7 +23,7 @@ func startsWithHost(text string) bool {
 func completeURL(ctx context.Context, c *client.Client, fleet, text string) (string, error) {
 	end := strings.IndexAny(text+"/", "/?#")
 	typed := url.URL{Host: text[:end]}
-	host, port := cli.ASCIIHost(strings.Replace(typed.Hostname(), "*", "any", 1)), typed.Port()
+	host, port := site.NormalizeHost(strings.Replace(typed.Hostname(), "*", "any", 1)), typed.Port()
 	if strings.Contains(host, ":") {
 		host = "[" + host + "]"
 	}
@@ -50,7 +50,7 @@ func noteSimilarSite(ctx context.Context, env *cli.Env, c *client.Client, fleet,
 	if err != nil {
 		return
 	}
-	host := cli.ASCIIHost(u.Hostname())
+	host := site.NormalizeHost(u.Hostname())
 	if served, err := siteURLs(ctx, c, fleet, host); err != nil || served != nil {
 		return
 	}

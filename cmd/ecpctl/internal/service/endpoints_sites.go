@@ -56,7 +56,7 @@ func sitesNamed(ctx context.Context, c *client.Client, name string) []wire.Site 
 	if scheme, authority, _ := site.SplitURL(name); scheme != "" { // as expose prints it
 		host = authority
 	}
-	page, err := c.Sites(ctx, client.SitesQuery{Host: cli.ASCIIHost(host)})
+	page, err := c.Sites(ctx, client.SitesQuery{Host: site.NormalizeHost(host)})
 	if err == nil && len(page.Items) > 0 {
 		return page.Items
 	}

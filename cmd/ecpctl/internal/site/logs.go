@@ -17,6 +17,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 	"github.com/org/envoy-control-plane/internal/gateway/kinds"
+	"github.com/org/envoy-control-plane/internal/site"
 )
 
 const logsHelp = `Show a fleet's recent failed and slow requests, newest first, each with the reason. HOST is a site or
@@ -73,7 +74,7 @@ func LogsCommand(env *cli.Env) *cobra.Command {
 		case len(args) > 0 && strings.Contains(args[0], "/"):
 			return cli.Misuse("HOST must be a hostname, not a URL; select paths with --path")
 		case len(args) > 0:
-			o.Host = cli.ASCIIHost(args[0])
+			o.Host = site.NormalizeHost(args[0])
 		}
 		if err := env.DefaultFleet(cmd.Context(), c, &fleet); err != nil {
 			return err

@@ -34,7 +34,7 @@ not appear in the site's figures or in its request log.`,
 		if host == "" {
 			return cli.Misuse("%q is not a hostname", args[0])
 		}
-		host = cli.ASCIIHost(host)
+		host = site.NormalizeHost(host)
 		if fleet == "" {
 			if fleet, err = fleetServing(cmd.Context(), c, host); err != nil {
 				return err

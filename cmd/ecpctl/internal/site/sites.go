@@ -73,7 +73,7 @@ func SitesCommand(env *cli.Env) *cobra.Command {
 			if q.Host == "" {
 				return cli.Misuse("%q is not a hostname", args[0])
 			}
-			q.Host = cli.ASCIIHost(q.Host)
+			q.Host = site.NormalizeHost(q.Host)
 		}
 		collect := func(ctx context.Context) (*wire.Sites, error) {
 			all, err := collectSites(ctx, c, q, limit)
