@@ -3,6 +3,7 @@ package api_test
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -69,4 +70,30 @@ func TestExpectVersionNone(t *testing.T) {
 		w.rig.delete(w.path).is(200)
 		w.put(2, "?expect_version=none").is(201)
 	})
+}
+
+func TestWritesRefuseConditionalHeaders(t *testing.T) {
+	t.Parallel()
+	r := newSitesRig(t)
+	index := r.ledger.state().Index()
+	for write, advice := range map[apiRequest]string{
+		{http.MethodPatch, exposedPath, plainSite}:                     "query parameter expect_version",
+		{http.MethodDelete, exposedPath, ""}:                           "query parameter expect_version",
+		{http.MethodPut, siteSetPath, `{"sites":[]}`}:                  "field expect_version",
+		{http.MethodPut, secretsPath + "/key", password}:               "query parameter expect_version",
+		{http.MethodPost, secretsPath + "/key/rollback", `{}`}:         "field expect_version",
+		{http.MethodPost, changePath, `{}`}:                            "field expect_revision",
+		{http.MethodPost, fleetPath + "/rollout/abort", ""}:            "query parameter expect_revision",
+		{http.MethodDelete, "/api/v1/tenants/default/fleets/edge", ""}: "has no precondition",
+	} {
+		for _, header := range []string{"If-Match", "If-None-Match", "If-Unmodified-Since", "If-Modified-Since", "If-Range"} {
+			p := r.send(write.method, write.path, write.body, header, "*").refused(wire.CodeInvalidParameter, "header."+header)
+			contains(t, p.Errors[0].Detail, advice)
+		}
+	}
+	if r.ledger.state().Index() != index {
+		t.Error("a refused request has written something")
+	}
+	r.get(fleetPath, "If-None-Match", `"1"`).is(200)
+	r.post(siteSetPath+"-diff", `{"sites":[]}`, "If-None-Match", `"1"`).is(200)
 }

@@ -67,21 +67,28 @@ func (s *Service) revokeSigned(c *rest.Call) (*rest.Response, error) {
 		return nil, err
 	}
 	mayBeSigned := reference.Form == apitoken.Plain || reference.Form == apitoken.Signed
-	issued, err := revocationOf(c, st, reference)
-	if err != nil {
-		if mayBeSigned {
-			return s.revoke(c, raw, command)
-		}
-		return nil, err
-	}
-	r, err := s.node.ProposeWithoutKey(c, issued)
+	first, err := c.Recall(st, raw) // a repeated request must not revoke a new token with the same name
 	if err != nil {
 		return nil, err
 	}
+	issued, notIssued := revocationOf(c, st, reference)
 	if mayBeSigned { // the token's name may also be the jti claim of a signed one
+		if first == nil && notIssued == nil {
+			if _, err := s.node.ProposeWithoutKey(c, issued); err != nil {
+				return nil, err
+			}
+		}
 		return s.revoke(c, raw, command)
 	}
-	return accessWritten(apitoken.Credential(reference.ID), r, ""), nil
+	if first == nil {
+		if notIssued != nil {
+			return nil, notIssued
+		}
+		if first, err = s.node.Propose(c, raw, issued); err != nil {
+			return nil, err
+		}
+	}
+	return accessWritten(apitoken.Credential(reference.ID), first, ""), nil
 }
 
 // decodeRevocation adds the request's body to a command, and returns the body.

@@ -100,7 +100,7 @@ func (s *Service) revokeToken(c *rest.Call) (*rest.Response, error) {
 	}
 	command, err := revocationOf(c, st, reference)
 	if err != nil {
-		return nil, err
+		return s.node.ReplayOrRefuse(c, nil, err, rest.DeletedBody)
 	}
 	return s.node.Delete(c, command)
 }

@@ -86,7 +86,7 @@ func (s *Service) removeAgent(c *rest.Call) (*rest.Response, error) {
 	if !c.HasRole("") {
 		_, row, err := s.writableAgent(c)
 		if err != nil {
-			return nil, err
+			return s.node.ReplayOrRefuse(c, nil, err, rest.DeletedBody)
 		}
 		command.Enrolment = row.GetEnrolment() // the ID may pass to another fleet before Apply
 	}

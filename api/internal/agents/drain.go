@@ -9,6 +9,7 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/agent/agentstatus"
 )
 
 func (s *Service) drainAgent(c *rest.Call) (*rest.Response, error) {
@@ -27,7 +28,9 @@ func (s *Service) undrainAgent(c *rest.Call) (*rest.Response, error) {
 func (s *Service) setDrain(c *rest.Call, command *fsmpb.DrainAgent) (*rest.Response, error) {
 	st, row, err := s.writableAgent(c)
 	if err != nil {
-		return nil, err
+		return s.node.ReplayOrRefuse(c, nil, err, func(first *fsmpb.Result) any {
+			return AgentJSON(c, s.node.State(), first.GetAgent(), agentstatus.Reports{})
+		})
 	}
 	command.Tenant, command.Id, command.Enrolment = row.GetTenant(), row.GetId(), row.GetEnrolment()
 	reports := s.Reports(c.Ctx, &fsmpb.AgentsQuery{Tenant: row.GetTenant(), Proxies: []string{row.GetId()}})

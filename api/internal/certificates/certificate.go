@@ -120,27 +120,36 @@ func (s *Service) putCertificate(c *rest.Call) (*rest.Response, error) {
 	tenant, name := c.Param("tenant"), c.Param("certificate")
 	if spec.Issuer == "" {
 		if spec.Issuer, err = impliedIssuer(st, tenant, name, spec.Names); err != nil {
-			return nil, err
+			return s.replayOrRefuse(c, raw, err)
 		}
 	}
 	if err := cmp.Or(CheckLocalCertificate(st, tenant, spec), checkWildcards(st, tenant, spec)); err != nil {
-		return nil, err
+		return s.replayOrRefuse(c, raw, err)
 	}
 	if keepFleets {
 		spec.Fleets = st.CertificateFleets(tenant, name) // a placeholder secret needs them too
 	}
 	command := &fsmpb.PutCertificate{Tenant: tenant, Name: name, Spec: spec, KeepFleets: keepFleets}
-	key, err := c.IdempotencyKey(raw)
+	first, err := c.Recall(st, raw)
 	if err != nil {
 		return nil, err
 	}
 	var prepared PreparedSecret
-	if first, _ := c.ReplayOr(st, key, nil); first == nil { // a repeated request must not write the secret again
+	if first == nil { // a repeated request must not write the secret again
 		if prepared, err = s.PrepareSecret(c, st, command); err != nil {
 			return nil, err
 		}
 	}
 	return s.writeCertificate(c, raw, command, prepared)
+}
+
+// replayOrRefuse is [rest.Node.ReplayOrRefuse] for the write of a certificate.
+func (s *Service) replayOrRefuse(c *rest.Call, raw []byte, refusal error) (*rest.Response, error) {
+	return s.node.ReplayOrRefuse(c, raw, refusal, func(first *fsmpb.Result) any {
+		return wire.ManagedCertificateWritten{
+			Name: c.Param("certificate"), Tenant: c.Param("tenant"), Index: first.GetIndex(), Unchanged: first.GetUnchanged(),
+		}
+	})
 }
 
 // PreparedSecret tells whether an existing secret got further fleets, and whether it lost a copy for that.
@@ -334,9 +343,13 @@ func (s *Service) renewCertificate(c *rest.Call) (*rest.Response, error) {
 	}
 	row, err := certificateOf(c, st)
 	if err != nil {
+		return s.replayOrRefuse(c, nil, err)
+	}
+	first, err := c.Recall(st, nil)
+	if err != nil {
 		return nil, err
 	}
-	if row.GetProgress() == nil && st.ReadOnly() == nil {
+	if first == nil && row.GetProgress() == nil && st.ReadOnly() == nil {
 		// Without any progress the certificate counts as new, and the leader may reuse its secret.
 		record := &fsmpb.RecordCertificate{Tenant: row.Tenant, Name: row.Name, Index: row.Index, Progress: &fsmpb.CertificateProgress{}}
 		if _, err := s.node.ProposeWithoutKey(c, &fsmpb.Command{Op: &fsmpb.Command_RecordCertificate{RecordCertificate: record}}); err != nil {

@@ -110,7 +110,9 @@ func (s *Service) putSource(c *rest.Call) (*rest.Response, error) {
 		return nil, err
 	}
 	if err := checkSource(st, command); err != nil {
-		return nil, err
+		return s.node.ReplayOrRefuse(c, raw, err, func(first *fsmpb.Result) any {
+			return wire.SourceWritten{Name: command.Name, Tenant: command.Tenant, Index: first.GetIndex(), Unchanged: first.GetUnchanged()}
+		})
 	}
 	dry, err := c.QueryBool("dry_run")
 	if err != nil {

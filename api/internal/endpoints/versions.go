@@ -71,7 +71,9 @@ func (s *Service) rollbackEndpoints(c *rest.Call) (*rest.Response, error) {
 	tenant, service := c.Param("tenant"), c.Param("service")
 	p, err := pipeline.FindVersion(slices.Collect(st.PastEndpoints(tenant, service)), in.To, sameEndpoints(st, tenant, service), wire.CodeEndpointsNotFound, service)
 	if err != nil {
-		return nil, err
+		return s.node.ReplayOrRefuse(c, raw, err, func(first *fsmpb.Result) any {
+			return wire.EndpointsWritten{Service: service, Tenant: tenant, Index: first.GetIndex(), Unchanged: first.GetUnchanged()}
+		})
 	}
 	return s.writeEndpoints(c, review.Rollback, raw, &fsmpb.PutEndpoints{
 		Tenant: tenant, Service: service, Body: p.GetEndpoints().GetBody(), Hash: p.GetEndpoints().GetHash(), Place: place,

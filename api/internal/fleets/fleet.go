@@ -150,11 +150,12 @@ func (s *Service) patchFleet(c *rest.Call) (*rest.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := rest.FleetOf(c, st)
-	if err != nil {
-		return nil, err
+	if _, err := rest.FleetOf(c, st); err != nil {
+		if first, _ := c.Recall(st, raw); first == nil { // a repeated request outlives the fleet
+			return nil, err
+		}
 	}
-	command := &fsmpb.PutFleet{Tenant: f.GetTenant(), Name: f.GetName(), Keep: &fsmpb.KeepFleet{}}
+	command := &fsmpb.PutFleet{Tenant: c.Param("tenant"), Name: c.Param("fleet"), Keep: &fsmpb.KeepFleet{}}
 	return s.writeFleet(c, raw, command)
 }
 

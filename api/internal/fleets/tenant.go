@@ -60,6 +60,9 @@ func (s *Service) patchTenant(c *rest.Call) (*rest.Response, error) {
 		return nil, err
 	}
 	if command.Labels == nil { // there is nothing to write
+		if _, err := s.node.RecordKey(c, raw); err != nil {
+			return nil, err
+		}
 		c.RecordState(st)
 		return &rest.Response{Body: wire.TenantWritten{Name: t.GetName(), Index: t.GetIndex(), Labels: rest.LabelsJSON(t.GetLabels()), Unchanged: true}}, nil
 	}

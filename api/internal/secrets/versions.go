@@ -62,12 +62,15 @@ func (s *Service) rollbackSecret(c *rest.Call) (*rest.Response, error) {
 	if err != nil {
 		return nil, err
 	}
+	replay := func(first *fsmpb.Result) any {
+		return wire.SecretWritten{Name: c.Param("secret"), Tenant: c.Param("tenant"), Index: first.GetIndex(), Unchanged: first.GetUnchanged()}
+	}
 	if _, err := s.getSecret(c, st); err != nil {
-		return nil, err
+		return s.node.ReplayOrRefuse(c, raw, err, replay)
 	}
 	p, err := pipeline.FindVersion(pastSecrets(c, st), in.To, s.sameSecret(st, c.Param("tenant"), c.Param("secret")), wire.CodeSecretNotFound, c.Param("secret"))
 	if err != nil {
-		return nil, err
+		return s.node.ReplayOrRefuse(c, raw, err, replay)
 	}
 	x := p.GetSecret()
 	if !MayWrite(c, x) {

@@ -164,8 +164,14 @@ func (x *siteChange) run(raw []byte) error {
 	if err == nil && o == nil {
 		o, err = x.write(st, raw)
 	}
-	if err != nil && !errors.Is(err, errNoSite) {
+	if errors.Is(err, errNoSite) {
+		o, err = x.recordKey(raw)
+	}
+	if err != nil {
 		return err
+	}
+	if o != nil && len(o.Result.GetParts()) == 0 { // only the key was stored
+		o = nil
 	}
 	replayed, before := c.Replayed, st
 	if o != nil {
@@ -178,12 +184,7 @@ func (x *siteChange) run(raw []byte) error {
 		}
 	}
 	if replayed {
-		rev, _ := st.Revision(x.Result.Tenant, x.Fleet, x.Result.Change.Revision)
-		x.Result.Spec, x.Result.URL = site.Read(x.Host, fleetstate.Documents(rev), x.Managed), site.URL(x.Host, fleetstate.Documents(rev))
-		if x.Patch != nil && x.Patch.BasicAuthUser != nil {
-			x.Result.Notices = append(x.Result.Notices, wire.FieldError{Path: "basic_auth_user", Detail: "the request was repeated, and only " +
-				"its first response had the new passwords; to generate another one, remove the user and add them again"})
-		}
+		x.describeReplay(o)
 	} else {
 		x.plan.Describe()
 		x.Result.Previous = s.deps.Secrets.WithUsers(x.Result.Previous, before, x.planned, x.Host, fleetstate.Documents(x.planned))
@@ -201,7 +202,7 @@ func (x *siteChange) run(raw []byte) error {
 // that is a dry run.
 func (x *siteChange) describeUsers(st *fsm.State) {
 	switch {
-	case x.Result.Spec == nil || x.Patch == nil:
+	case x.Result.Spec == nil || x.Patch == nil || x.c.Replayed:
 	case x.users != nil:
 		x.Result.Spec.BasicAuthUser = x.users
 	case !slices.Contains(x.Patch.Reset, "basic_auth") && !slices.Contains(x.Patch.Reset, "basic_auth_user"):

@@ -80,7 +80,7 @@ func (s *Service) changeSites(c *rest.Call, dry bool) (*rest.Response, error) {
 	ch.Prepare, ch.Verify = x.prepare, x.checkTakeover
 	x.bundle.Change = ch
 	x.result = wire.SitesChanged{Tenant: x.bundle.Tenant, Fleet: x.bundle.Fleet, Sites: []wire.SiteOutcome{}}
-	c.SetTimeout(s.node.RequestLimit + time.Duration(len(in.Sites))*wire.TimePerSite)
+	c.SetTimeout(s.node.RequestLimit + time.Duration(min(len(in.Sites), site.MaxSites))*wire.TimePerSite)
 	if err := x.run(raw); err != nil {
 		return nil, x.problem(err)
 	}
@@ -133,8 +133,7 @@ func (x *siteSet) run(raw []byte) error {
 		return err
 	}
 	if c.Replayed {
-		x.result.Notices = []wire.FieldError{{Detail: "the request was repeated, and only its first response described the sites " +
-			"and had any new passwords; to generate another password, remove the user and add them again"}}
+		x.describeReplay(o.Result)
 		return nil
 	}
 	x.describe()

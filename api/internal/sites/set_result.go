@@ -56,15 +56,22 @@ func (x *siteChange) outcome() wire.SiteOutcome {
 		Host: x.Host, URL: r.URL, Previous: r.Previous, Spec: r.Spec, CertificateDeleted: r.CertificateDeleted,
 		Passwords: r.Passwords, Actions: r.Actions, Notices: r.Notices,
 	}
-	switch {
-	case r.Previous == nil && r.Spec != nil:
-		o.Op = wire.OpAdded
-	case r.Previous != nil && r.Spec == nil:
-		o.Op = wire.OpRemoved
-	case x.storesSecret || !site.SameSettings(r.Previous, r.Spec):
+	o.Op = presenceOp(r.Previous, r.Spec)
+	if o.Op == "" && (x.storesSecret || !site.SameSettings(r.Previous, r.Spec)) {
 		o.Op = wire.OpUpdated
 	}
 	return o
+}
+
+// presenceOp returns the operation for a site that has appeared or disappeared, or else "".
+func presenceOp(previous, spec *wire.SiteSpec) string {
+	switch {
+	case previous == nil && spec != nil:
+		return wire.OpAdded
+	case previous != nil && spec == nil:
+		return wire.OpRemoved
+	}
+	return ""
 }
 
 // locateSiteError makes the error of one site's step refer to that site.

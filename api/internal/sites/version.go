@@ -42,6 +42,8 @@ type written struct {
 	// revision is nil if the node does not have it yet, or no longer has it.
 	revision *fsm.Revision
 	secrets  fleetstate.Secrets
+	// state is the node's state, which includes the write.
+	state *fsm.State
 }
 
 // writtenBy finds the state after a batch that has the given result and has left the given revision.
@@ -57,7 +59,26 @@ func (w *siteWrite) writtenBy(r *fsmpb.Result, revision uint64) written {
 	}
 	secretWrites := r.GetParts()[:len(r.GetParts())-1]
 	storedSecret := slices.ContainsFunc(secretWrites, func(part *fsmpb.Result) bool { return !part.GetUnchanged() })
-	return written{rev, func(name string) *fsmpb.Secret { return secretAt(st, tenant, name, r.GetIndex(), storedSecret) }}
+	secrets := func(name string) *fsmpb.Secret { return secretAt(st, tenant, name, r.GetIndex(), storedSecret) }
+	return written{revision: rev, secrets: secrets, state: st}
+}
+
+// before returns the fleet as the write with the given result has found it. It reports false if the node no
+// longer has one of the two revisions.
+func (x written) before(r *fsmpb.Result) (written, bool) {
+	if x.revision == nil {
+		return written{}, false
+	}
+	info := x.revision.Info
+	x.secrets = func(name string) *fsmpb.Secret { return secretAt(x.state, info.GetTenant(), name, r.GetIndex(), false) }
+	if change := r.GetParts()[len(r.GetParts())-1]; change.GetUnchanged() {
+		return x, true
+	}
+	x.revision = nil
+	if info.GetRevision() > 1 {
+		x.revision, _ = x.state.Revision(info.GetTenant(), info.GetFleet(), info.GetRevision()-1)
+	}
+	return x, x.revision != nil || info.GetRevision() == 1
 }
 
 // secretAt returns a secret as a command at a log index has left it, or nil. The other commands of that

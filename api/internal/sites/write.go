@@ -60,20 +60,6 @@ func checkIssuerName(d *decode.Decoder, path, name string) {
 	}
 }
 
-// replay returns the result of the request's first attempt, or nil if this is the first. A repeated
-// request must not be planned again, or order a certificate for a site that has changed since.
-func (w *siteWrite) replay(st *fsm.State, raw []byte) (*pipeline.Outcome, error) {
-	key, err := w.c.IdempotencyKey(raw)
-	if err != nil || key == nil || w.dryRun {
-		return nil, err
-	}
-	r, err := w.c.ReplayOr(st, key, nil)
-	if r == nil {
-		return nil, err
-	}
-	return &pipeline.Outcome{Result: r}, err
-}
-
 // storedDocuments returns the documents of a revision, which may be nil, by ID.
 func storedDocuments(rev *fsm.Revision) map[string][]byte {
 	stored := make(map[string][]byte, rev.Len(fsm.TypeDocument))
