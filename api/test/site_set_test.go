@@ -180,8 +180,34 @@ func TestSiteSetRetries(t *testing.T) {
 		putSites("", setOf(plainEntry(host))).refused(wire.CodeWouldOpen, "sites[0]")
 
 	index := r.ledger.state().Index()
-	again := r.putSites("", setOf(plainEntry(host)), key...).hasOutcomes()
+	again := r.putSites("", setOf(plainEntry(host)), key...).hasOutcomes("app.example.com added")
 	if again.Change.Revision != 1 || r.ledger.state().Index() != index {
 		t.Errorf("the repeated request gives %+v", again)
 	}
+}
+
+func TestNewSitesNeedNoForce(t *testing.T) {
+	t.Parallel()
+	r := newSitesRig(t)
+	set := func(count int) string {
+		var entries []string
+		for i := range count {
+			entries = append(entries, fmt.Sprintf(`{"host":"s%d.test","targets":["10.0.0.5:80"],"tls":{"mode":"none"}}`, i))
+		}
+		return `{"sites":[` + strings.Join(entries, ",") + `]}`
+	}
+	r.putSites("", set(1)).is(200)
+	r.putSites("?dry_run=true", set(150)).is(200)
+	r.putSites("", set(150)).is(200)
+
+	// The other guards still apply to a set that grows.
+	r = newSitesRig(t)
+	r.putSites("", set(1)).is(200)
+	var listeners []string
+	for i := range 4 {
+		listeners = append(listeners, fmt.Sprintf(`{"host":":%d","service":"web"}`, 8000+i))
+	}
+	r.putSites("", `{"sites":[`+strings.Join(listeners, ",")+`]}`).is(200)
+	deletions := strings.ReplaceAll(strings.Join(listeners, ","), `"service":"web"`, `"delete":true`)
+	r.putSites("", strings.Replace(set(150), "[", "["+deletions+",", 1)).refused(wire.CodeWouldShrink)
 }

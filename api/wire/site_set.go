@@ -2,7 +2,7 @@ package wire
 
 import "time"
 
-// TimePerSite is the time that each site of a [SiteSet] adds to a node's limit for the request.
+// TimePerSite is the time that each site of a [SiteSet], up to 1,000, adds to a node's limit for the request.
 const TimePerSite = 100 * time.Millisecond
 
 // None is the only item of [SiteSet.AccessLog] or [SiteSet.TrustedProxies] that removes the setting.

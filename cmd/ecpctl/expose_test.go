@@ -166,7 +166,7 @@ func TestExposeUnusualHosts(t *testing.T) {
 	long := strings.Repeat("abcdefgh.", 27) + "example.io"
 	x.converges("expose " + long + " 10.0.0.5:80 --accept-terms")
 	x.converges("expose *.a.test 10.0.0.5:80 --secret " + long).complains("not valid for *.a.test")
-	x.leavesAlone("expose wildcard.a.test web --no-tls").exits(cli.ExitFailed).complains("did not create it for wildcard.a.test")
+	x.leavesAlone("expose wildcard.a.test web --no-tls").exits(cli.ExitFailed).complains("belongs to another site")
 	x.converges("expose wildcard.a.test --delete")
 	x.run("expose " + long + " --delete").exits(cli.ExitDone).prints("still renewed, because fleet edge uses it")
 	x.hasDocuments("Gateway/expose HTTPRoute/wildcard.a.test HTTPRoute/wildcard.a.test-redirect " +

@@ -86,7 +86,12 @@ func (p *Plan) create(id string, spec object) error {
 
 // createWith is like create, with a choice of the label that marks the document as the site's.
 func (p *Plan) createWith(label, id string, spec object) error {
-	if d := p.before.find(id); d != nil && !p.before.owns(d) && !p.change.Force {
+	switch d := p.before.find(id); {
+	case d == nil || p.before.owns(d):
+	case d.siteLabel() != "": // as with *.example.com and wildcard.example.com; force must not break another site
+		return refuse(wire.CodeHostInUse, PathHost, "%s needs the document %s, which belongs to another site; "+
+			"choose another hostname, or remove that site", p.before.host, id)
+	case !p.change.Force:
 		return refuse(wire.CodeHostInUse, PathHost, "%s already exists, and expose did not create it for %s", id, p.before.host)
 	}
 	p.put(id, object{label: p.before.label()}, spec)

@@ -101,7 +101,7 @@ func (p *Plan) run() error {
 	}
 	// Each step may read what the earlier ones have chosen or written.
 	return runSteps(
-		p.resolveRemovals, p.checkPortSite, p.checkIsNoAlias, p.checkAliasNames, p.checkIngressHosts,
+		p.resolveRemovals, p.checkPortSite, p.checkLabelIsFree, p.checkIsNoAlias, p.checkAliasNames, p.checkIngressHosts,
 		// The listeners:
 		p.chooseSecret, p.chooseGateway, p.writeGateway, p.dropRenamedHTTPS, p.writeListeners,
 		p.writeGatewaySettings,
@@ -139,7 +139,34 @@ func runSteps(steps ...func() error) error {
 	return nil
 }
 
+// labelOwner returns the host of another site that has this site's label, or "". The label of a long
+// hostname is shortened, and the result is a hostname too.
+func (p *Plan) labelOwner() string {
+	label := p.before.label()
+	if !p.isNew {
+		return ""
+	}
+	for d := range p.mentioning(`"` + label + `"`) {
+		if d.Kind == "ListenerSet" && p.before.owns(d) {
+			return p.before.hostOf(d)
+		}
+	}
+	return ""
+}
+
+// checkLabelIsFree refuses a new site that would own the documents of another.
+func (p *Plan) checkLabelIsFree() error {
+	if owner := p.labelOwner(); owner != "" {
+		return refuse(wire.CodeHostInUse, PathHost, "%s would have the same label as the site %s; "+
+			"choose another hostname, or remove that site", p.change.Host, owner)
+	}
+	return nil
+}
+
 func (p *Plan) removeSite() error {
+	if p.labelOwner() != "" {
+		return nil
+	}
 	for d := range p.mentioning(`"` + p.before.label() + `"`) {
 		p.remove(d.id())
 	}
@@ -175,6 +202,9 @@ func (p *Plan) finish() error {
 
 // IsEmpty reports whether the plan removes a site that does not exist.
 func (p *Plan) IsEmpty() bool { return len(p.Documents)+len(p.Delete) == 0 }
+
+// AddsSite reports whether the plan creates its site.
+func (p *Plan) AddsSite() bool { return p.isNew && p.patch != nil }
 
 // Objects returns the documents for a change set.
 func (p *Plan) Objects() []json.RawMessage { return objectsOf(p.Documents) }

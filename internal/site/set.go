@@ -111,7 +111,7 @@ func (s *Set) Plan(stored map[string][]byte) (*SetPlan, []wire.FieldError) {
 			errs = append(errs, m.Locate(err))
 		}
 	}
-	if errs = append(errs, p.checkOtherSites()...); errs != nil {
+	if errs != nil {
 		return nil, errs
 	}
 	if err := p.writeShared(); err != nil {
@@ -126,7 +126,7 @@ func (p *SetPlan) compare() (members []*Member, errs []wire.FieldError) {
 	var deletions []*Member
 	var added []string
 	listed := map[string]bool{}
-	kept := 0
+	kept, changed := 0, 0
 	only := p.set.only()
 	isOutside := false
 	for i := range p.set.Sites.Sites {
@@ -152,6 +152,13 @@ func (p *SetPlan) compare() (members []*Member, errs []wire.FieldError) {
 			errs = append(errs, m.Locate(err))
 		} else if m.differs || m.credentials != nil {
 			members = append(members, m)
+		}
+		if m.differs {
+			changed++
+		}
+		if changed > MaxSites {
+			return nil, append(errs, invalidField("sites", "can add or change at most %d sites at a time; "+
+				"apply a part of them first, without pruning", MaxSites))
 		}
 	}
 	if isOutside { // the guards of pruning would count the wrong sites

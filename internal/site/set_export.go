@@ -31,9 +31,6 @@ func Export(fleet string, ids iter.Seq[string], documents Lookup, only Only, sta
 	if only == nil {
 		e.addShared(specs)
 	}
-	if len(specs) > MaxSites {
-		e.warn("sites", `the export has %d sites, but one file can have at most %d; export several files, each with its own "only"`, len(specs), MaxSites)
-	}
 	return e.set, e.warnings
 }
 

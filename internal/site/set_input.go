@@ -9,8 +9,8 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
-// MaxSites is the number of sites in one site file. More get invalid_argument, and belong in several
-// fleets, or in several files that each have the key only.
+// MaxSites is the number of sites that one site file can add or change. More get invalid_argument, and
+// must be applied in several steps.
 const MaxSites = 1000
 
 // PathPrune is the path of the errors about the sites that a set would prune.
@@ -26,10 +26,6 @@ func EntryPath(index int, field string) string {
 
 // NormalizeSet is like [Normalize], for a set of sites.
 func NormalizeSet(set *wire.SiteSet) (errs []wire.FieldError) {
-	if len(set.Sites) > MaxSites {
-		detail := fmt.Sprintf(`must have at most %d sites, not %d; use several fleets, or several files with the key "only"`, MaxSites, len(set.Sites))
-		return []wire.FieldError{{Code: wire.CodeInvalid, Path: "sites", Detail: detail}}
-	}
 	if set.Only != nil {
 		set.Only, errs = ParseOnly(set.Only)
 	}

@@ -3,7 +3,6 @@ package site
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -84,32 +83,6 @@ func (o Only) checkMember(m *Member) error {
 }
 
 func (s *Set) only() Only { return s.Sites.Only }
-
-// checkOtherSites refuses a plan that touches the documents of a site outside. Different hosts can need the
-// same document, as *.example.com and wildcard.example.com do.
-func (p *SetPlan) checkOtherSites() (errs []wire.FieldError) {
-	only := p.set.only()
-	if only == nil {
-		return nil
-	}
-	stored := Lookup(func(id string) []byte { return p.stored[id] })
-	others := only.outside(Hosts(maps.Keys(p.stored), stored))
-	labels := map[string]string{}
-	for _, host := range others {
-		labels[site{host: host}.label()] = host
-	}
-	reported := map[string]bool{}
-	for _, id := range slices.Sorted(maps.Keys(p.writers)) {
-		owner := labels[stored.find(id).siteLabel()]
-		if owner == "" || reported[owner] {
-			continue
-		}
-		reported[owner] = true
-		errs = append(errs, p.writers[id].Locate(refuse(wire.CodeOutsideOnly, PathHost,
-			`the site would replace %s, which belongs to the site %s outside "only"; choose another hostname`, id, owner)))
-	}
-	return errs
-}
 
 // checkSharedRepeated refuses a patch that would change the settings of the site's Gateway.
 func (s site) checkSharedRepeated(patch *wire.SitePatch) error {

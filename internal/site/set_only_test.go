@@ -68,7 +68,7 @@ func TestOnlyLeavesOtherSitesAlone(t *testing.T) {
 		{`{"host":"missing.test","delete":true}`, "outside_only sites[2].host", "missing.test"},
 		{entryJSON("x.red.test", `"alias":["y.red.test","WWW.blue.test"]`), "outside_only sites[2].alias", "www.blue.test"},
 		{entryJSON("b.red.test"), "host_in_use sites[2].host", "blue.test"},
-		{entryJSON("wildcard.blue.test"), "outside_only sites[2].host", "*.blue.test"},
+		{entryJSON("wildcard.blue.test"), "host_in_use sites[2].host", "belongs to another site"},
 	} {
 		f.refuses(limitedJSON(red, "", home, api, c.entry), c.start, c.text)
 	}

@@ -284,3 +284,17 @@ func TestRemovalOfOneItem(t *testing.T) {
 		t.Errorf("removing the last range gives %v", err)
 	}
 }
+
+func TestSetLimitsTheSitesThatChange(t *testing.T) {
+	var entries []string
+	for i := range MaxSites + 1 {
+		entries = append(entries, entryJSON(fmt.Sprintf("s%d.test", i)))
+	}
+	f := newSetFleet(t)
+	f.refuses(setJSON(entries...), "invalid_argument sites", "at most 1000")
+	for _, listed := range [][]string{entries[:MaxSites], entries} {
+		if refusal := f.try(setJSON(listed...)); refusal != "" {
+			t.Fatalf("%d sites: %s", len(listed), refusal)
+		}
+	}
+}

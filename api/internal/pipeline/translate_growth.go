@@ -8,9 +8,9 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// excuseGrowth keeps the output of a newer translator from causing would_grow. It forces a translated
-// command that passes all other guards, and would pass that one if the fleet had been retranslated
-// before. The command applies only to the revision in st.
+// excuseGrowth keeps new sites and the output of a newer translator from causing would_grow. It forces
+// a translated command that passes all other guards, if it adds sites, or would pass that one if the
+// fleet had been retranslated before. The command applies only to the revision in st.
 func (ch *ChangeRequest) excuseGrowth(c *rest.Call, st *fsm.State) error {
 	to := ch.Command
 	if ch.excused { // for an earlier revision
@@ -18,7 +18,7 @@ func (ch *ChangeRequest) excuseGrowth(c *rest.Call, st *fsm.State) error {
 		ch.excused = false
 	}
 	hasDrift := ch.Plan != nil && len(ch.Plan.Drift) > 0
-	if to.Force || !hasDrift {
+	if to.Force || !hasDrift && !ch.AddsSites {
 		return nil
 	}
 	simulate := func(before *fsm.State, change *fsmpb.ChangeFleet) (*fsm.State, error) {
@@ -32,10 +32,14 @@ func (ch *ChangeRequest) excuseGrowth(c *rest.Call, st *fsm.State) error {
 		return nil
 	}
 	// The first baseline tests the user's own growth. The second reaches the guards that follow would_grow.
-	for _, baseline := range []*fsmpb.ChangeFleet{
+	baselines := []*fsmpb.ChangeFleet{
 		{Upsert: ch.Plan.Drift, Delete: ch.Plan.Obsolete, Force: true, Strategy: to.Strategy},
 		{Upsert: paddingFor(to.Upsert), Force: true, Strategy: to.Strategy},
-	} {
+	}
+	if ch.AddsSites {
+		baselines = baselines[1:]
+	}
+	for _, baseline := range baselines {
 		before, err := simulate(st, baseline)
 		if err == nil {
 			_, err = simulate(before, change)

@@ -257,6 +257,7 @@ func (x *siteChange) prepare(st *fsm.State) (err error) {
 	if x.plan.IsEmpty() {
 		return errNoSite
 	}
+	x.bundle.Change.AddsSites = x.plan.AddsSite()
 	return x.admit(x.plan.Objects(), x.plan.Delete)
 }
 

@@ -266,6 +266,7 @@ func (x *siteSet) prepare(st *fsm.State) error {
 			ch.Named.Sites[host] = m.NamedRemovals()
 		}
 	}
+	ch.AddsSites = slices.ContainsFunc(plan.Members, func(m *site.Member) bool { return m.Plan.AddsSite() })
 	x.c.Documents = len(plan.Documents)
 	return x.admit(plan.Objects(), plan.Delete)
 }

@@ -33,7 +33,7 @@ The keys are the flags of "ecpctl expose", plus targets. A list of one may be a 
 relative to the site file, and backend-ca may also be PEM text. The keys bind, access-log,
 trusted-proxies, accept-terms and email are at the top level, and keep their values if omitted.
 Top-level keys that start with x- only hold YAML anchors. Maintenance is no key, so a file never ends
-it. A file has at most 1,000 sites and 10 MiB.
+it. A file has at most 10 MiB, and can add or change 1,000 sites at a time.
 
 An omitted key returns to its default, but your own edits to a site's documents are kept. To drop a
 login, an allow list, a blocked path or other access control, the site must also name it, as in
