@@ -66,6 +66,17 @@ func (x *exposeTest) leavesAlone(line string) *result {
 	return r
 }
 
+// deletesNothing runs the deletion of a missing site, and checks that it stores only its idempotency key.
+func (x *exposeTest) deletesNothing(line string) *result {
+	x.t.Helper()
+	before := x.node.State()
+	r := x.run(line)
+	if after := x.node.State(); after.Index() != before.Index()+1 || after.Seq() != before.Seq() {
+		x.t.Errorf("%q has not written exactly its key:\n%s%s", line, r.out, r.stderr)
+	}
+	return r
+}
+
 func (x *exposeTest) apply(text string) {
 	x.t.Helper()
 	var set wire.ChangeSet
@@ -157,7 +168,7 @@ func TestExposeConverges(t *testing.T) {
 	}
 	x.hasDocuments("")
 	x.hasCertificates("infra/all@")
-	x.leavesAlone("expose a.test --delete").exits(cli.ExitDone).prints("is not exposed")
+	x.deletesNothing("expose a.test --delete").exits(cli.ExitDone).prints("is not exposed")
 }
 
 func TestExposeUnusualHosts(t *testing.T) {

@@ -111,7 +111,11 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"secrets put a --cert DIR/cert.pem --key DIR/key.pem", failed, "the input has"},
 		{"bootstrap p --fleet edge --cert DIR/key.pem --key DIR/cert.pem --nodes-ca DIR/cert.pem", done, "swapped"},
 	} {
-		r := x.leavesAlone(strings.ReplaceAll(c.line, "DIR", dir))
+		run := x.leavesAlone
+		if c.line == "expose shpo.test --delete" || c.line == "sites delete shpo.test" {
+			run = x.deletesNothing
+		}
+		r := run(strings.ReplaceAll(c.line, "DIR", dir))
 		if r.code != c.code || !strings.Contains(r.stderr, c.want) {
 			t.Errorf("%s exits with %d, want %d and %q:\n%s", c.line, r.code, c.code, c.want, r.stderr)
 		}

@@ -30,7 +30,7 @@ func paths(log wire.RequestLog) string {
 func TestFilters(t *testing.T) {
 	f := newFixture(t, "a", "b")
 	s := f.node("n")
-	other := request("other.test:8080", "/c", 404, "route_not_found")
+	other := request("other.test.:8080", "/c", 404, "route_not_found")
 	other.CommonProperties.DownstreamRemoteAddress = address("2001:db8::1", 1)
 	f.send(s, "a", failure("shop.example.com", "/a/1"), request("shop.example.com", "/a/2", 503, "via_upstream"))
 	f.now = f.now.Add(time.Hour)

@@ -23,10 +23,13 @@ a site that was applied from files, use "ecpctl documents delete" or "ecpctl res
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.SiteHosts)),
 	}
 	expect := change.AddFlags(cmd, &f.Flags)
-	addVersionFlag(cmd, f)
+	addVersionFlag(cmd)
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if cmd.Flags().Changed("expect-revision") {
 			f.Expect = expect
+		}
+		if err := f.readVersion(cmd); err != nil {
+			return err
 		}
 		s, err := newChange(f, args)
 		if err != nil {

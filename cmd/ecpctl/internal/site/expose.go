@@ -3,7 +3,6 @@ package site
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -66,13 +65,16 @@ func ExposeCommand(env *cli.Env) *cobra.Command {
 	change.AddProbeFlag(cmd, &f.Flags)
 	flags.Lookup("force").Usage = "overwrite conflicting edits, take the hostname from another route, and skip the safety checks"
 	addSiteFlags(cmd, f)
-	addVersionFlag(cmd, f)
+	addVersionFlag(cmd)
 	flags.BoolVar(&f.print, "print", false, "only print the documents, without contacting the control plane")
 	flags.BoolVar(&f.remove, "delete", false, "remove the site, and stop renewing its certificate if nothing else uses it")
 	cli.GroupFlags(cmd, exposeFlagGroups())
 	cmd.RunE = env.WithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		if flags.Changed("expect-revision") {
 			f.Expect = expect
+		}
+		if err := f.readVersion(cmd); err != nil {
+			return err
 		}
 		spec := &f.settings.Patch
 		if flags.Changed("http-port") && spec.HTTPPort == 0 || flags.Changed("https-port") && spec.HTTPSPort == 0 {
@@ -102,16 +104,21 @@ func ExposeCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// addVersionFlag adds --expect-version. It refuses an empty value, which may be a script's unset variable.
-func addVersionFlag(cmd *cobra.Command, f *exposeFlags) {
-	const usage = "fail unless the site is at this `VERSION`; with none, fail if it exists"
-	cmd.Flags().Func("expect-version", usage, func(version string) error {
-		if version == "" {
-			return errors.New(`specify the version that "ecpctl sites HOST" shows, or none`)
-		}
-		f.expectVersion = &version
+func addVersionFlag(cmd *cobra.Command) {
+	cmd.Flags().String("expect-version", "", "fail unless the site is at this `VERSION`; with none, fail if it exists")
+}
+
+// readVersion reads --expect-version. It refuses an empty value, which may be a script's unset variable.
+func (f *exposeFlags) readVersion(cmd *cobra.Command) error {
+	flag := cmd.Flag("expect-version")
+	if !flag.Changed {
 		return nil
-	})
+	}
+	if flag.Value.String() == "" {
+		return cli.Misuse(`--expect-version needs the version that "ecpctl sites HOST" shows, or none`)
+	}
+	f.expectVersion = new(flag.Value.String())
+	return nil
 }
 
 // expose creates, updates or removes a site.
