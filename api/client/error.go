@@ -26,7 +26,9 @@ type Error struct {
 	// Errors lists every validation error in the request.
 	Errors []wire.FieldError
 	// Oldest is set with events_gone to the number of the oldest event that still exists.
-	Oldest    uint64
+	Oldest uint64
+	// Readiness is set with site_not_found if a rollback has removed the site.
+	Readiness *wire.SiteReadiness
 	RequestID string
 	// Server is the base URL of the server that responded.
 	Server string
@@ -71,6 +73,7 @@ func answerError(server string, answer *http.Response, body []byte) *Error {
 	var p wire.Problem
 	if err := json.Unmarshal(body, &p); err == nil && p.Code != "" {
 		e.Code, e.Title, e.Detail, e.Errors, e.RequestID, e.Oldest = p.Code, p.Title, p.Detail, p.Errors, p.RequestID, p.Oldest
+		e.Readiness = p.Readiness
 		return e
 	}
 	e.Detail = excerpt(body)

@@ -3,7 +3,6 @@ package api_test
 import (
 	"bytes"
 	"fmt"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"

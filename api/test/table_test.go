@@ -137,7 +137,7 @@ func shapes() map[string]any {
 		"MappedRoute": wire.MappedRoute{}, "MappedBackend": wire.MappedBackend{}, "MappedCluster": wire.MappedCluster{},
 		"Site": wire.Site{}, "Sites": wire.Sites{}, "SiteBackend": wire.SiteBackend{}, "SiteBackendTraffic": wire.SiteBackendTraffic{},
 		"StreamRoute": wire.StreamRoute{}, "StreamRoutes": wire.StreamRoutes{}, "StreamTraffic": wire.StreamTraffic{},
-		"SiteCertificate": wire.SiteCertificate{},
+		"SiteCertificate": wire.SiteCertificate{}, "SiteReadiness": wire.SiteReadiness{},
 		"SiteTraffic":     wire.SiteTraffic{}, "SiteRule": wire.SiteRule{}, "SiteInterval": wire.SiteInterval{}, "SiteHistoryEntry": wire.SiteHistoryEntry{}, "RouteMetrics": wire.RouteMetrics{},
 
 		"JoinToken": wire.JoinToken{}, "JoinTokenList": wire.List[wire.JoinToken]{}, "JoinTokenPut": wire.JoinTokenPut{},

@@ -16,6 +16,8 @@ type Problem struct {
 	// Oldest, with events_gone, is the number of the oldest event that still exists, or of
 	// the next one. Streams can begin with since = Oldest - 1.
 	Oldest uint64 `json:"oldest,omitempty"`
+	// Readiness is set with site_not_found if a rollback has removed the site.
+	Readiness *SiteReadiness `json:"readiness,omitempty"`
 	// RequestID finds the request in the node's log.
 	RequestID string `json:"request_id,omitempty"`
 }

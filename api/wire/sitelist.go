@@ -43,6 +43,8 @@ type Site struct {
 	// not with its Gateway or its certificate.
 	Version string      `json:"version,omitempty"`
 	Traffic SiteTraffic `json:"traffic"`
+	// Readiness says whether the site is live. Lists omit it, unless they select a host.
+	Readiness *SiteReadiness `json:"readiness,omitempty"`
 	// Rules are the first of the site's routes that forward requests. MoreRules counts the rest. Lists
 	// omit both, unless they select a host.
 	Rules     []SiteRule `json:"rules,omitempty"`
@@ -101,6 +103,8 @@ type Sites struct {
 	// Truncated names the fleets whose configuration is too large to list all their sites.
 	Truncated []string      `json:"truncated,omitempty"`
 	Missing   []MissingNode `json:"missing"`
+	// RolledBack has, by fleet, why the selected host is missing, if a rollback has removed its site.
+	RolledBack map[string]SiteReadiness `json:"rolled_back,omitempty"`
 }
 
 // SiteBackend is a cluster to which a site forwards requests.

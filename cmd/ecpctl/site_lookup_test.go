@@ -107,3 +107,16 @@ func TestExplainCompletesAHost(t *testing.T) {
 		completes(t, "--timeout 1m --server "+x.server+" "+command+" sh", "shop.test")
 	}
 }
+
+func TestSiteSaysWhyItIsNotLive(t *testing.T) {
+	t.Parallel()
+	x := newExposeTest(t)
+	x.run("expose a.test 10.0.0.5:8080 --no-tls").exits(cli.ExitDone)
+	x.run("expose b.test 10.0.0.5:8080 --no-tls").exits(cli.ExitDone)
+	x.run("sites b.test").exits(cli.ExitDone).prints("Readiness:", "waiting_for_proxy: no proxy of the fleet is connected")
+
+	x.run("rollback --to 1 --force").exits(cli.ExitDone)
+	const why = "revision 3 has undone the change that added the site"
+	x.run("sites b.test").exits(cli.ExitDone).prints("rolled_back: "+why, "rollback to revision 1 by")
+	x.run("sites get b.test").exits(cli.ExitFailed).complains("site_not_found", why)
+}

@@ -43,6 +43,8 @@ type siteFleet struct {
 	sites    []*explain.Site // those that the request selects
 	live     sitelist.Live
 	order    *sitelist.Order
+	// rolledBack is set if the request selects a host whose site a rollback has removed.
+	rolledBack *wire.SiteReadiness
 	// countsBackends is set if live has the figures of the clusters of the only selected site.
 	countsBackends bool
 	// backend describes a cluster. It is nil until it is needed.
@@ -70,6 +72,7 @@ func (s *Service) listSites(c *rest.Call, st *fsm.State) (any, error) {
 	}
 	var fleets []*siteFleet
 	var truncated []string
+	removed := map[string]wire.SiteReadiness{}
 	for f := range st.Fleets(t.GetName(), "") {
 		if !c.HasRole(f.GetName()) || cmp.Or(c.Query.Get("fleet"), f.GetName()) != f.GetName() {
 			continue
@@ -81,6 +84,9 @@ func (s *Service) listSites(c *rest.Call, st *fsm.State) (any, error) {
 		found.filterByBackend(c, st, c.Query.Get("backend"))
 		if found.all.Truncated {
 			truncated = append(truncated, f.GetName())
+		}
+		if found.rolledBack != nil {
+			removed[f.GetName()] = *found.rolledBack
 		}
 		if len(found.sites) > 0 {
 			fleets = append(fleets, found)
@@ -112,10 +118,11 @@ func (s *Service) listSites(c *rest.Call, st *fsm.State) (any, error) {
 	}
 	// The fields of wire.Sites that a wire.List lacks.
 	more, err := json.Marshal(struct {
-		Total     int                `json:"total"`
-		Truncated []string           `json:"truncated,omitempty"`
-		Missing   []wire.MissingNode `json:"missing"`
-	}{len(all), truncated, append([]wire.MissingNode{}, absent...)})
+		Total      int                           `json:"total"`
+		Truncated  []string                      `json:"truncated,omitempty"`
+		Missing    []wire.MissingNode            `json:"missing"`
+		RolledBack map[string]wire.SiteReadiness `json:"rolled_back,omitempty"`
+	}{len(all), truncated, append([]wire.MissingNode{}, absent...), removed})
 	return append(append(append(page[:len(page)-len("}\n")], ','), more[1:]...), '\n'), err
 }
 
@@ -189,7 +196,9 @@ func (s *Service) getSite(c *rest.Call, st *fsm.State) (any, error) {
 		return nil, err
 	}
 	if len(f.sites) == 0 {
-		return nil, problem.New(wire.CodeSiteNotFound, "fleet %q has no site %q", f.GetName(), c.Param("host"))
+		notFound := problem.New(wire.CodeSiteNotFound, "fleet %q has no site %q", f.GetName(), c.Param("host"))
+		notFound.Readiness = f.rolledBack
+		return nil, notFound
 	}
 	absent, err := s.gatherSites(c, st, []*siteFleet{f}, false)
 	if err != nil {
@@ -209,7 +218,10 @@ func (s *Service) findSites(c *rest.Call, st *fsm.State, f *fsmpb.Fleet, host, s
 	}
 	out := &siteFleet{Fleet: f, revision: rev, all: list, sites: list.Sites}
 	if host != "" {
-		out.sites = list.Find(siteName(list.SiteList, host))
+		host = siteName(list.SiteList, host)
+		if out.sites = list.Find(host); len(out.sites) == 0 {
+			out.rolledBack = rolledBack(st, f, host)
+		}
 	}
 	if search = searchText(search); search != "" {
 		out.sites = slices.DeleteFunc(slices.Clone(out.sites), func(x *explain.Site) bool { return !strings.Contains(x.Host, search) })
@@ -346,6 +358,7 @@ func (s *Service) siteJSON(c *rest.Call, st *fsm.State, f *siteFleet, site *expl
 			return answers
 		})
 		out.Timeline = f.live.Timeline(site)
+		out.Readiness = s.readiness(c.Ctx, st, f, site)
 	}
 	if f.backend == nil {
 		f.backend = f.all.Backends(c.Ctx, fleetstate.ExplainableFor(c, st, f.GetName(), f.revision))
@@ -394,9 +407,8 @@ func (f *siteFleet) aliasSecrets(site *wire.Site) (secrets []string) {
 // failingRenewal describes the first of some certificates whose orders fail, or returns "".
 func failingRenewal(st *fsm.State, f *fsmpb.Fleet, secrets []string) string {
 	for _, name := range secrets {
-		managed, found := st.Certificate(f.GetTenant(), name)
-		// A fleet's viewers must not learn about the certificates of others.
-		if !found || !fsm.Serves(&fsmpb.Secret{Fleets: st.CertificateFleets(f.GetTenant(), name)}, f.GetName()) {
+		managed, found := managedCertificate(st, f, name)
+		if !found {
 			continue
 		}
 		if cause := certificates.OrderProblem(st, managed, time.Now()); cause != "" {
@@ -404,4 +416,11 @@ func failingRenewal(st *fsm.State, f *fsmpb.Fleet, secrets []string) string {
 		}
 	}
 	return ""
+}
+
+// managedCertificate returns a managed certificate that a fleet may use. The fleet's viewers must not
+// learn about the certificates of others.
+func managedCertificate(st *fsm.State, f *fsmpb.Fleet, name string) (*fsmpb.ManagedCertificate, bool) {
+	managed, found := st.Certificate(f.GetTenant(), name)
+	return managed, found && fsm.Serves(&fsmpb.Secret{Fleets: st.CertificateFleets(f.GetTenant(), name)}, f.GetName())
 }

@@ -43,6 +43,16 @@ func (s *Site) CertificateProblem(st *fsm.State, tenant, fleet string, now time.
 	return problem, pending
 }
 
+// CanUse reports whether clients of the site accept the certificate in a version of a secret.
+func (s *Site) CanUse(secret *fsmpb.Secret, now time.Time) bool {
+	chain := secret.GetInfo().GetCertificates()
+	if len(chain) == 0 || nameMatch(chain[0].GetDnsNames(), s.Host) == 0 {
+		return false
+	}
+	problem, _ := chainProblem(chain, now)
+	return problem == ""
+}
+
 // nameMatch returns 2 if a certificate's names include a site's host, 1 if they may cover it, and
 // otherwise 0.
 func nameMatch(dnsNames []string, host string) int {

@@ -18,7 +18,7 @@ type apiSubject struct {
 var apiSubjects = []apiSubject{
 	{"admin", []string{"diagnose", "history"}},
 	{"diagnose", []string{"sitehealth", "fleets", "certificates", "proxies", "agents", "livetraffic", "history"}},
-	{"sitehealth", []string{"fleets", "certificates", "secrets", "livetraffic"}},
+	{"sitehealth", []string{"fleets", "certificates", "secrets", "proxies", "livetraffic"}},
 	{"sites", []string{"changes", "certificates", "secrets", "pipeline"}},
 	{"changes", []string{"fleets", "endpoints", "certificates", "secrets", "pipeline"}},
 	{"fleets", []string{"pipeline", "proxies", "livetraffic"}},

@@ -147,6 +147,11 @@ func (p *Pebble) SetAddress(ctx context.Context, host, address string) error {
 	return p.changeDNS(ctx, "/add-a", map[string]any{"host": host, "addresses": []string{address}})
 }
 
+// ResetAddress makes a name resolve to 127.0.0.1 again.
+func (p *Pebble) ResetAddress(ctx context.Context, host string) error {
+	return p.changeDNS(ctx, "/clear-a", map[string]any{"host": host})
+}
+
 // FailLookups makes the DNS server respond to queries for a name with SERVFAIL.
 func (p *Pebble) FailLookups(ctx context.Context, host string) error {
 	return p.changeDNS(ctx, "/set-servfail", map[string]any{"host": host})

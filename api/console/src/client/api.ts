@@ -131,7 +131,7 @@ async function request<T>(url: string, init: RequestInit): Promise<T> {
     if (init.method) saw(Number(answer.headers.get("Ecp-Index")));
     return body;
   }
-  const problem = new Problem(answer.status, body?.code ?? "", body?.detail || body?.title || `${answer.status} ${answer.statusText}`, body?.errors);
+  const problem = new Problem(answer.status, body?.code ?? "", body?.detail || body?.title || `${answer.status} ${answer.statusText}`, body?.errors, body?.readiness);
   if (answer.status === 401 && rejected(used, problem.message)) return request(url, init);
   if (answer.status === 401) locked.value = problem.message;
   throw problem;

@@ -1,9 +1,9 @@
 // The URLs and errors of the REST API. Both api.ts and session.ts use them; pages import them from api.ts.
-import type { FieldError } from "../wire";
+import type { FieldError, SiteReadiness } from "../wire";
 
 /** A refusal of the API, or status 0 when no answer came. */
 export class Problem extends Error {
-  constructor(readonly status: number, readonly code: string, detail: string, readonly errors: FieldError[] = []) {
+  constructor(readonly status: number, readonly code: string, detail: string, readonly errors: FieldError[] = [], readonly readiness?: SiteReadiness) {
     super(detail);
   }
 }

@@ -63,7 +63,7 @@ function linkOf(tenant: string, x: Expiry): string {
 
 /** Shows nothing if the tenant has no automatic certificates. */
 function Renewed({ tenant }: { tenant: string }) {
-  // That an order has ended is no event.
+  // Not every change of the schedule is an event.
   const { data, reload } = useData<ManagedCertificateList>(path("tenants", tenant, "certificates") + "?limit=1000",
     { kinds: /^(certificate|secret)_/, read, busy: ({ items }) => items.some((c) => !c.status.renews) });
   if (!data?.items.length) return null;
@@ -72,12 +72,12 @@ function Renewed({ tenant }: { tenant: string }) {
     <section aria-label="Automatic certificates">
       <h2>Automatic certificates</h2>
       <Rows all={data.items} more={!!data.next} head={<><th>Certificate</th><th>Names</th><th>Expires</th><th>Next renewal</th><th>State</th>{operator && <th>Action</th>}</>}>
-        {({ name, names, status: { state, expires, renews, detail } }) => (
+        {({ name, names, status: { state, expires, renews, retries, detail } }) => (
           <tr key={name}>
             <td><a href={link(tenant, "secrets", name)}>{name}</a></td>
             <td>{few(names)}</td>
             <td>{expires ? <Until date={expires} /> : "–"}</td>
-            <td>{renews ? <time dateTime={renews}>{formatDateTime(renews)}</time> : "–"}</td>
+            <td><NextOrder at={renews ?? retries} /></td>
             <td><Badge state={state} />{detail && <small class="detail"> {detail}</small>}</td>
             {operator && <td><Button work={() => renew(name)}>Renew now</Button></td>}
           </tr>
@@ -86,6 +86,10 @@ function Renewed({ tenant }: { tenant: string }) {
       <Command text="ecpctl certificates list" />
     </section>
   );
+}
+
+function NextOrder({ at }: { at?: string }) {
+  return at ? <time dateTime={at}>{formatDateTime(at)}</time> : <>–</>;
 }
 
 function Until({ date, soon = false }: { date: string; soon?: boolean }) {

@@ -6,6 +6,7 @@ import { Advice, figure, HealthBadge, MissingNodes, severity, trafficPath, useLi
 import { useData } from "../client/live";
 import { MaintenanceDialog } from "./maintenance";
 import { Badge, Command, count, Trouble, useTitle, word } from "../components/parts";
+import { awaitsOrder, NotLive, ReadinessBadge } from "./readiness";
 import { RecentRequests } from "./requests";
 import { Done } from "../changes/done";
 import { RevertDialog, RevertOffer } from "../changes/revert";
@@ -30,6 +31,7 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
   const live = useLive<FleetTraffic>(trafficPath(tenant, name)), window = chosenWindow() || "5m";
   const editable = site?.source === "expose" && mayChange(tenant, name), inMaintenance = !!site?.spec?.maintenance;
   const main = site?.alias_of ?? host; // an alias has no settings of its own
+  const readiness = site?.readiness ?? error?.readiness; // a site that was rolled back is not found
   const [dialog, setDialog] = useState<"start" | "end">();
   const [reverting, setReverting] = useState<SiteHistoryEntry>();
   const [reverted, setReverted] = useState("");
@@ -48,6 +50,7 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
     <main>
       <div class="row">
         <h1>{siteName(host)}</h1>
+        {readiness && <p class="readiness"><ReadinessBadge readiness={readiness} /></p>}
         {site && <p class="state" role="status"><SiteHealth traffic={site.traffic} partial={!!site.missing?.length} /></p>}
         <div class="actions">
           <WindowChoice />
@@ -55,7 +58,8 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
           {editable && <a class="button main" href={link(tenant, "sites", name, main, "edit")}>Edit site</a>}
         </div>
       </div>
-      <Trouble error={error} />
+      {!readiness && <Trouble error={error} />}
+      <NotLive readiness={readiness} />
       {main !== host && <p>This is an alias of <a href={link(tenant, "sites", name, main)}>{main}</a>, and has that site's settings.</p>}
       {inMaintenance && (
         <section class="card note" aria-label="Maintenance">
@@ -68,7 +72,7 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
       {dialog && <MaintenanceDialog tenant={tenant} fleet={name} host={main} action={dialog} close={closeMaintenance} />}
       {reverting && <RevertDialog tenant={tenant} fleet={name} change={reverting} close={() => setReverting(undefined)} done={finishRevert} />}
       {reverted && <Done tenant={tenant} fleet={name} outcome={reverted} dismiss={() => setReverted("")}>Earlier errors still count until they leave the time range.</Done>}
-      {site && <Incident tenant={tenant} site={site} revert={setReverting} />}
+      {site && !awaitsOrder(readiness) && <Incident tenant={tenant} site={site} revert={setReverting} />}
       {site && <><Figures site={site} /><Gaps of={[site]} /><MissingNodes missing={site.missing} /><Facts tenant={tenant} site={site} /></>}
       {site && <><Settings tenant={tenant} site={site} /><Timeline tenant={tenant} site={site} /></>}
       {error?.status !== 404 && (

@@ -23,6 +23,9 @@ certificates and protection. With HOST, show that site, its settings as flags of
 and the figures of each of its rules.
 Several fleets can serve the same hostname, so -o json and -o yaml print a list even with HOST.
 
+With HOST, Readiness says whether the site is live, or else why not: it waits for a proxy, a rollout,
+its certificate or DNS, or it was refused by the CA or rolled back.
+
 HEALTH is failing with an unusable certificate, without a healthy backend, or if half of the latest
 requests get errors: 5xx, cut-off responses or gRPC server errors. It is degraded from 1% of errors,
 with unhealthy or rejected endpoints, or if ten or more requests all get a 4xx that no policy asked
@@ -79,7 +82,7 @@ func SitesCommand(env *cli.Env) *cobra.Command {
 			all, err := collectSites(ctx, c, q, limit)
 			if err == nil && len(all.Items) == 0 && q.Host != "" && env.MustExist {
 				code := wire.CodeSiteNotFound
-				return nil, &client.Error{Status: code.Status(), Code: code, Detail: "there is no site " + q.Host}
+				return nil, &client.Error{Status: code.Status(), Code: code, Detail: noSite(all, q.Host)}
 			}
 			return all, err
 		}
@@ -161,6 +164,7 @@ func collectSites(ctx context.Context, c *client.Client, q client.SitesQuery, li
 			}
 		}
 		all.Total, all.Truncated, q.Cursor = page.Total, page.Truncated, page.Next
+		all.RolledBack = page.RolledBack
 		if page.Next == "" || limit > 0 && len(all.Items) >= limit {
 			break
 		}
@@ -186,6 +190,7 @@ func printSites(t *cli.Table, all *wire.Sites, q client.SitesQuery) {
 	for _, text := range siteWarnings(all) {
 		t.Line("Warning: %s", text)
 	}
+	defer printRolledBack(t, all, q.Host)
 	switch {
 	case len(all.Items) == 0 && q.Host+q.Search != "":
 		t.Line("No site matches %q.", cmp.Or(q.Host, q.Search))
@@ -251,6 +256,7 @@ func printSiteDetails(t *cli.Table, s *wire.Site, window time.Duration) {
 		t.Row("Alias of:", s.AliasOf)
 	}
 	t.Row("Fleet:", s.Fleet)
+	printReadiness(t, s.Readiness)
 	t.Row("Source:", s.Source)
 	if s.Version != "" {
 		t.Row("Version:", s.Version)
