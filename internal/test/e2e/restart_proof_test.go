@@ -16,28 +16,47 @@ import (
 	"github.com/org/envoy-control-plane/internal/test/testkit"
 )
 
+// certifiedFleet is a sharedFleet whose proxies use mTLS.
+type certifiedFleet struct {
+	*sharedFleet
+
+	authorities string
+}
+
 // startCertifiedFleet is like startSharedFleet with a long bake time, but the proxies use mTLS.
-func startCertifiedFleet(t *testing.T, proxies int) *sharedFleet {
+func startCertifiedFleet(t *testing.T, proxies int) *certifiedFleet {
+	t.Helper()
+	return startCertifiedFleetWith(t, proxies, (*cluster).start)
+}
+
+// startCertifiedFleetWith is like startCertifiedFleet, with a function that starts the nodes.
+func startCertifiedFleetWith(t *testing.T, proxies int, start func(*cluster)) *certifiedFleet {
 	t.Helper()
 	c := newSharedCluster(t)
 	authorities := c.certify()
-	c.start()
-	f := newSharedFleet(t, c)
+	start(c)
+	f := &certifiedFleet{sharedFleet: newSharedFleet(t, c), authorities: authorities}
 	supervisor := &outage{cluster: c}
 	for n := range proxies {
 		id := fmt.Sprint("edge-", n)
-		dir := filepath.Join(t.TempDir(), id)
-		f.run("bootstrap", id, "--fleet", "edge", "--pki", authorities, "--out", dir)
-		text, err := os.ReadFile(filepath.Join(dir, "bootstrap.yaml"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		f.proxies = append(f.proxies, supervisor.superviseWith(id, launch.EnvoyOptions{Bootstrap: text, Dir: dir}))
+		f.proxies = append(f.proxies, supervisor.superviseWith(id, f.enrol(id)))
 	}
 	f.awaitRoutes(sharedSite, proxies)
 	f.proven("edge")
 	f.setStrategy(longBake)
 	return f
+}
+
+// enrol returns the options of an Envoy that has a certificate for the fleet.
+func (f *certifiedFleet) enrol(id string) launch.EnvoyOptions {
+	f.t.Helper()
+	dir := filepath.Join(f.t.TempDir(), id)
+	f.run("bootstrap", id, "--fleet", "edge", "--pki", f.authorities, "--out", dir)
+	text, err := os.ReadFile(filepath.Join(dir, "bootstrap.yaml"))
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return launch.EnvoyOptions{Bootstrap: text, Dir: dir}
 }
 
 // restartAll stops one Envoy after another, and checks that the restart is no crash and brings no role. round
@@ -79,7 +98,7 @@ func TestTwoRollingRestartsHoldNoProxy(t *testing.T) {
 	}
 }
 
-func TestTwoProvenCrashesUndoAChange(t *testing.T) {
+func TestTwoCrashesUndoAChange(t *testing.T) {
 	t.Parallel()
 	f := startCertifiedFleet(t, 1)
 	crashing := f.deliver("expose", sharedSite, "--header", "X-Test: crashing")
