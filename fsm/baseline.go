@@ -20,26 +20,30 @@ func (t *transition) outdateBaseline(proof *fsmpb.Proof, firstUndone uint64) {
 	}
 }
 
-// mayRestoreUndone reports whether a rollback to a revision may bring back changes that an undo has
-// removed. Their protections are no longer on record.
-func (t *transition) mayRestoreUndone(f *fsmpb.Fleet, to uint64) bool {
-	after := to
-	if t.level >= LevelLosses && to < f.GetProof().GetSpread() {
-		// An older undo may have failed. The protections then stayed in service, but not on record.
-		after = f.GetProof().GetStable()
+// endOutdatedBaseline ends the service of an outdated baseline, because a rollout has completed.
+// r.Protects says whether its revision takes that place. proof must be a copy.
+func (t *transition) endOutdatedBaseline(f *fsmpb.Fleet, proof *fsmpb.Proof, r *fsmpb.Rollout) {
+	outdated := proof.GetOutdatedBaseline()
+	proof.OutdatedBaseline = 0
+	if outdated == 0 || t.level < LevelLosses {
+		return
 	}
-	return t.MayUndo(f, after, f.GetProof().GetSpread(), to)
+	// If the rollout has not delivered the undo, that has failed. The protections must be on record
+	// again, or a rollback of this rollout would restore them and leave the baseline without them.
+	if !t.MayRestoreUndone(f, r.GetTo(), r.GetFrom()) {
+		proof.Protected = withProtected(proof.GetProtected(), outdated)
+	}
 }
 
-// MayUndo reports whether one of a fleet's revisions in the range (after, through] undoes a change
-// that the revision target has. A revision that has left the history may have done so.
-func (s *State) MayUndo(f *fsmpb.Fleet, after, through, target uint64) bool {
-	for n := through; n > after; n-- {
+// MayRestoreUndone reports whether a rollback from one revision to another may bring back changes
+// that an undo between them has removed. Their protections are no longer on record.
+func (s *State) MayRestoreUndone(f *fsmpb.Fleet, from, to uint64) bool {
+	for n := from; n > to; n-- {
 		rev, kept := s.Revision(f.GetTenant(), f.GetName(), n)
 		if !kept {
 			return true
 		}
-		if undone := rev.Info.GetUndo().GetRevisions(); len(undone) > 0 && undone[0].GetFirst() <= target {
+		if undone := rev.Info.GetUndo().GetRevisions(); len(undone) > 0 && undone[0].GetFirst() <= to {
 			return true
 		}
 	}

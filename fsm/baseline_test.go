@@ -71,17 +71,16 @@ func TestAbortedUndoRestoresTheBaseline(t *testing.T) {
 	m.wantBaseline(m.fleet().Revision)
 }
 
-// After the failed undo, the protection is no longer on record. An ordinary change may then remove it.
-func TestRollbackRestoresAProtectionThatIsNotOnRecord(t *testing.T) {
+// The next change may remove the protection, and its rollback would then restore it.
+func TestFailedUndoLeavesTheProtectionOnRecord(t *testing.T) {
 	t.Parallel()
 	m := rollingAt(t, fsm.LevelLosses, 2)
-	m.deliverProtection()
+	protected := m.deliverProtection()
 	m.ok(rollBackTo(1))
 	m.ok(control("edge", fsmpb.ControlRollout_ABORT))
 	m.deliverOther()
-	m.wantBaseline(1)
 	m.ok(control("edge", fsmpb.ControlRollout_ABORT))
-	m.wantBaseline(m.fleet().GetRevision())
+	m.wantBaseline(protected)
 }
 
 func TestRollbackLowersTheBaseline(t *testing.T) {
@@ -135,7 +134,7 @@ func (w protectingWalk) advancing() *fsmpb.Command {
 		lacks := func(n uint64) bool { return w.lacks(n, r.To) }
 		replacesBaseline := proof.OutdatedBaseline > 0 && slices.ContainsFunc(rolloutstate.NextBaselines(proof), lacks)
 		// Below the level, the leader must also protect what a rollback of this rollout would restore.
-		isUnnoticed := w.state.FeatureLevel() < fsm.LevelLosses && !w.state.MayUndo(w.fleet(), r.From, r.To, r.From)
+		isUnnoticed := w.state.FeatureLevel() < fsm.LevelLosses && !w.state.MayRestoreUndone(w.fleet(), r.To, r.From)
 		lacksPrevious := func(n uint64) bool { return w.lacks(n, r.From) }
 		guardsRollback := proof.OutdatedBaseline > 0 && isUnnoticed &&
 			slices.ContainsFunc(rolloutstate.NextBaselines(proof), lacksPrevious)

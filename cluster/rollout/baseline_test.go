@@ -97,3 +97,34 @@ func (w *world) exchange(removed, added string) {
 		Delete: []*fsmpb.ResourceKey{{TypeUrl: fsm.TypeCluster, Name: removed}},
 	}}})
 }
+
+// No revision has a protection, so the baseline must stay at the stable one.
+func TestCrashIsUndoneBesideTwoAborts(t *testing.T) {
+	scripted(t, "aab", func(w *world) {
+		w.afterCrash = w.restartAfter(3 * time.Second)
+		w.poison("20s", "b")
+		for range 2 {
+			w.sleep(2 * time.Second)
+			w.change()
+			w.sleep(2 * time.Second)
+			w.control(fsmpb.ControlRollout_ABORT)
+		}
+		w.untilUndone(30 * time.Minute)
+	})
+}
+
+func TestCrashIsUndoneBesideAnUndoAndAnAbort(t *testing.T) {
+	scripted(t, "aab", func(w *world) {
+		w.afterCrash = w.restartAfter(3 * time.Second)
+		w.poison("20s", "b")
+		w.sleep(2 * time.Second)
+		w.change()
+		w.sleep(2 * time.Second)
+		w.rollBackTo(w.fleet().GetRevision() - 1)
+		w.sleep(2 * time.Second)
+		w.change()
+		w.sleep(2 * time.Second)
+		w.control(fsmpb.ControlRollout_ABORT)
+		w.untilUndone(30 * time.Minute)
+	})
+}
