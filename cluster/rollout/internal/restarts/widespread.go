@@ -16,7 +16,8 @@ import (
 func (j *Judgement) findWidespreadCrash() (typical restarted, found bool) {
 	var fast []restarted
 	for _, p := range j.restarted {
-		if j.isFast(p) && j.history(p) < sickRestarts && !j.defiesRollback(p) {
+		mayBeVictim := j.isFast(p) && !j.looksPlanned(p)
+		if mayBeVictim && j.history(p) < sickRestarts && !j.defiesRollback(p) {
 			fast = append(fast, p)
 		}
 	}
@@ -35,6 +36,14 @@ func (j *Judgement) findWidespreadCrash() (typical restarted, found bool) {
 // isFast reports whether a proxy has just restarted again, soon after its previous restart.
 func (j *Judgement) isFast(p restarted) bool {
 	return p.isRepeated() && p.uptime() < steadyTime && j.age(p.last().At) < steadyTime
+}
+
+// looksPlanned reports whether a proxy's repeated restarts make no loop, and include an orderly stop.
+// Only mTLS shows that. Without it, waiting for a loop would hold the first victims of a widespread
+// crash, and delay its rollback by minutes.
+func (j *Judgement) looksPlanned(p restarted) bool {
+	usesMTLS := p.GetCredential() != nil
+	return usesMTLS && !p.hasCrashedTwice() && !j.loops(p)
 }
 
 // countFirstVictims counts the proxies that have just been held after a quick crash. They may be the first
