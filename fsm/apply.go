@@ -64,7 +64,8 @@ type transition struct {
 func (t *transition) command(c *fsmpb.Command) *fsmpb.Result {
 	tenant := tenantOf(c)
 	if c.GetBatch() != nil && t.level < LevelPreconditions || c.GetPutJoinToken() != nil && t.level < LevelAgents ||
-		t.level < LevelOperations && knownFrom(c) == LevelOperations {
+		t.level < LevelOperations && knownFrom(c) == LevelOperations ||
+		c.GetReconcileRenewals() != nil && t.level < LevelSiteVersions {
 		tenant = "" // older binaries store the result of an unknown command without a tenant
 	}
 	keyed := c.GetIdempotency().GetKey() != ""
@@ -230,6 +231,8 @@ func (t *transition) perform(c *fsmpb.Command) (*fsmpb.Result, *Error) {
 		return t.deleteCertificate(op.DeleteCertificate)
 	case *fsmpb.Command_RecordCertificate:
 		return t.recordCertificate(op.RecordCertificate)
+	case *fsmpb.Command_ReconcileRenewals:
+		return t.reconcileRenewals(op.ReconcileRenewals)
 	case *fsmpb.Command_PutSource:
 		return t.putSource(op.PutSource)
 	case *fsmpb.Command_DeleteSource:
@@ -321,6 +324,8 @@ func tenantOf(c *fsmpb.Command) string {
 		return op.DeleteCertificate.GetTenant()
 	case *fsmpb.Command_RecordCertificate:
 		return op.RecordCertificate.GetTenant()
+	case *fsmpb.Command_ReconcileRenewals:
+		return op.ReconcileRenewals.GetTenant()
 	case *fsmpb.Command_PutSource:
 		return op.PutSource.GetTenant()
 	case *fsmpb.Command_DeleteSource:

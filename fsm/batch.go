@@ -37,6 +37,10 @@ func (t *transition) applyBatch(b *fsmpb.Batch) (*fsmpb.Result, *Error) {
 		}
 		out.Parts, out.Unchanged = append(out.Parts, r), out.Unchanged && r.Unchanged
 	}
+	if !out.Unchanged {
+		t.markKept(b.Tenant, b.KeptCertificates, true)
+		t.markKept(b.Tenant, b.ReleasableCertificates, false)
+	}
 	return out, t.requireOwnership(b.Tenant, b.Within, services)
 }
 

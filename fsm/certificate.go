@@ -187,7 +187,9 @@ func (t *transition) putCertificate(c *fsmpb.PutCertificate) (*fsmpb.Result, *Er
 		}
 	}
 	same := exists && !restricted && sameBytes(old.Spec, spec)
-	if same && !c.Renew {
+	forSite := t.isForSite(c, old, same)
+	// Ordering a site's certificate again changes its index, which voids a release that is on its way.
+	if same && !c.Renew && !old.ForSite {
 		return unchanged(), nil
 	}
 	noRoom := t.writable()
@@ -204,17 +206,23 @@ func (t *transition) putCertificate(c *fsmpb.PutCertificate) (*fsmpb.Result, *Er
 	}
 	row := &fsmpb.ManagedCertificate{
 		Tenant: c.Tenant, Name: c.Name, Index: t.index, At: t.stamp, By: t.by, Spec: spec, Progress: old.GetProgress(),
+		ForSite: forSite, Kept: forSite && old.GetKept(),
 	}
 	if row.Progress != nil && (c.Renew || needsOrder(old.Spec, spec)) {
 		row.Progress = proto.CloneOf(row.Progress)
 		row.Progress.Sealed, row.Progress.KeyId, row.Progress.Order, row.Progress.Next = nil, "", "", 0
 	}
-	t.storeCertificate(old, row)
-	t.setStoppedRenewal(c.Tenant, c.Name, nil)
-	t.emit(&fsmpb.Event{Tenant: c.Tenant, Data: &fsmpb.Event_CertificatePut{
-		CertificatePut: &fsmpb.CertificatePut{Name: c.Name, Names: c.Spec.Names, Issuer: c.Spec.Issuer},
-	}})
+	t.startRenewal(old, row)
 	return &fsmpb.Result{Created: !exists}, nil
+}
+
+// startRenewal stores a certificate that has been ordered. old may be nil.
+func (t *transition) startRenewal(old, row *fsmpb.ManagedCertificate) {
+	t.storeCertificate(old, row)
+	t.setStoppedRenewal(row.Tenant, row.Name, nil)
+	t.emit(&fsmpb.Event{Tenant: row.Tenant, Data: &fsmpb.Event_CertificatePut{
+		CertificatePut: &fsmpb.CertificatePut{Name: row.Name, Names: row.Spec.Names, Issuer: row.Spec.Issuer},
+	}})
 }
 
 // restrictSecret sets the fleets of a secret, if it exists, and reports whether they changed.
@@ -256,34 +264,39 @@ func (t *transition) deleteCertificate(c *fsmpb.DeleteCertificate) (*fsmpb.Resul
 		return nil, err
 	}
 	old, ok := t.Certificate(c.Tenant, c.Name)
-	if !ok {
+	forgetsRelease := !ok && c.ReleasedBy == "" && t.ReleasedSpec(c.Tenant, c.Name) != nil
+	if !ok && !forgetsRelease {
 		return nil, Refusal(CodeCertificateNotFound, "tenant %q has no certificate %q that is renewed", c.Tenant, c.Name)
 	}
 	if err := t.writable(); err != nil {
 		return nil, err
 	}
-	t.replaceRow(c.Tenant, certificateBytes(old), 0)
-	t.certificates = t.certificates.Delete(key(c.Tenant, c.Name))
-	if c.ReleasedBy != "" && t.level >= LevelProbes {
-		t.setStoppedRenewal(c.Tenant, c.Name, &fsmpb.StoppedRenewal{Fleet: c.ReleasedBy, Index: t.index, Spec: old.Spec})
+	switch {
+	case forgetsRelease: // or using the secret would resume the renewal
+		t.setStoppedRenewal(c.Tenant, c.Name, nil)
+		t.emitCertificateDeleted(c.Tenant, c.Name)
+	case c.ReleasedBy == "" || t.level < LevelProbes:
+		t.dropCertificate(old)
+	case t.level >= LevelSiteVersions && t.SecretsInService(c.Tenant, []string{c.Name})[c.Name]:
+		row := proto.CloneOf(old)
+		row.ForSite, row.Kept = true, false
+		t.startRenewal(old, row)
+	default:
+		t.releaseCertificate(old, c.ReleasedBy)
 	}
-	t.emit(&fsmpb.Event{Tenant: c.Tenant, Data: &fsmpb.Event_CertificateDeleted{
-		CertificateDeleted: &fsmpb.CertificateDeleted{Name: c.Name},
-	}})
 	return &fsmpb.Result{}, nil
 }
 
-// setStoppedRenewal sets or clears that field of a secret, if the secret exists. Its version stays,
-// so proxies receive nothing.
-func (t *transition) setStoppedRenewal(tenant, name string, stopped *fsmpb.StoppedRenewal) {
-	old, ok := t.Secret(tenant, name)
-	if !ok || old.StoppedRenewal == stopped {
-		return
-	}
-	row := proto.CloneOf(old)
-	row.StoppedRenewal = stopped
-	t.replaceRow(tenant, t.secretBytes(old), t.secretBytes(row))
-	t.secrets = t.secrets.Insert(key(tenant, name), row)
+func (t *transition) dropCertificate(row *fsmpb.ManagedCertificate) {
+	t.replaceRow(row.Tenant, certificateBytes(row), 0)
+	t.certificates = t.certificates.Delete(key(row.Tenant, row.Name))
+	t.emitCertificateDeleted(row.Tenant, row.Name)
+}
+
+func (t *transition) emitCertificateDeleted(tenant, name string) {
+	t.emit(&fsmpb.Event{Tenant: tenant, Data: &fsmpb.Event_CertificateDeleted{
+		CertificateDeleted: &fsmpb.CertificateDeleted{Name: name},
+	}})
 }
 
 // isStale reports whether the issuer or the secret has changed since the leader read them.

@@ -22,6 +22,7 @@ func tenantCommands() []*fsmpb.Command {
 		putAccount("default", "t2", "t1"), putIssuer("default", "ca", "https://ca.example"), deleteIssuer("default", "ca"),
 		putCertificate("default", "shop", "ca", "shop.example"), deleteCertificate("default", "shop"),
 		recordCertificate("default", "shop", 1, nil), // nothing renews
+		reconcileRenewals(0),
 		batch(putEndpoints("web", "x")),
 		putSource("a", "web"), releaseSource("a"), deleteSource("a", false, false),
 		(&machine{state: fsm.New()}).reportSource("a", nil),                           // endpoints stand still

@@ -52,6 +52,9 @@ func (t *transition) putSecret(c *fsmpb.PutSecret) (*fsmpb.Result, *Error) {
 		Tenant: c.Tenant, Name: c.Name, Sealed: c.Sealed, KeyId: c.KeyId, Hash: c.Hash,
 		Version: Version(t.index, c.Hash), Index: t.index, At: t.stamp, By: t.by, Info: c.Info, Fleets: fleets,
 	}
+	if t.level >= LevelSiteVersions && bytes.Equal(old.GetHash(), c.Hash) {
+		row.StoppedRenewal = old.StoppedRenewal
+	}
 	if err := t.replaceContent(c.Tenant, t.secretBytes(old), t.secretBytes(row)); err != nil {
 		return nil, err
 	}

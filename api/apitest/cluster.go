@@ -50,6 +50,19 @@ func (c *Cluster) Propose(_ context.Context, command *fsmpb.Command) (*fsmpb.Res
 	return results[0], nil
 }
 
+// ReconcileRenewals returns a command that asks to release and to resume every certificate of a tenant.
+// Apply does only what is due, so the result is that of the leader's pass after all grace periods.
+func ReconcileRenewals(st *fsm.State, tenant string) *fsmpb.Command {
+	all := &fsmpb.ReconcileRenewals{Tenant: tenant}
+	for c := range st.Certificates(tenant, "") {
+		all.Release = append(all.Release, &fsmpb.ReconcileRenewals_Release{Name: c.Name, Index: c.Index})
+	}
+	for secret := range st.SecretsOf(tenant, "") {
+		all.Resume = append(all.Resume, secret.Name)
+	}
+	return &fsmpb.Command{By: fsm.ByCertificates, Op: &fsmpb.Command_ReconcileRenewals{ReconcileRenewals: all}}
+}
+
 // ReadIndex is that of the newest state.
 func (c *Cluster) ReadIndex(context.Context) (uint64, error) { return c.State().Index(), nil }
 

@@ -86,7 +86,7 @@ func (c *Client) DeleteCertificate(ctx context.Context, name string) (*wire.Dele
 }
 
 // ReleaseCertificate is like [Client.DeleteCertificate], for a certificate that a fleet's site has
-// stopped using. Reverting or rolling back that change restores the renewal.
+// stopped using. It is then renewed only while a revision in service uses it.
 func (c *Client) ReleaseCertificate(ctx context.Context, name, fleet string) (*wire.Deleted, error) {
 	return send[wire.Deleted](ctx, c, http.MethodDelete, c.ofTenant("certificates", name), queryOf("released_by", fleet), nil)
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/apitest"
@@ -395,95 +394,6 @@ func TestPlanRevert(t *testing.T) {
 	_, err = r.server.PlanRevert(t.Context(), r.ledger.state(), "default", "edge", moved)
 	if err == nil || !strings.HasPrefix(err.Error(), "revision 5 also changed ") {
 		t.Errorf("the error is %v", err)
-	}
-}
-
-func TestUndoingADeletionRestoresTheRenewal(t *testing.T) {
-	t.Parallel()
-	const (
-		host    = "a.example.com"
-		command = "ecpctl expose a.example.com --issuer default --fleet edge --tenant default"
-	)
-	upload := func(r *rig) {
-		r.send(http.MethodPut, secretsPath+"/"+host, tlsSecret(issued(t, host, "ca", time.Hour, host)))
-	}
-	for name, c := range map[string]struct {
-		// remove deletes the site.
-		remove func(*rig)
-		// notice is "" if the renewal returns.
-		notice string
-	}{
-		"deleted": {remove: func(r *rig) { r.unexpose("a") }},
-		"released by the client": {remove: func(r *rig) {
-			r.delete(fleetPath + "/sites/" + host + "?keep_certificate=true").is(200)
-			r.delete("/api/v1/tenants/default/certificates/" + host + "?released_by=edge").is(200)
-		}},
-		"stopped separately": {notice: "stopped separately", remove: func(r *rig) {
-			r.delete("/api/v1/tenants/default/certificates/" + host).is(200)
-			r.unexpose("a")
-		}},
-		"secret replaced": {notice: "secret has changed", remove: func(r *rig) {
-			r.unexpose("a")
-			upload(r)
-		}},
-	} {
-		for path, body := range map[string]string{revertPath: `{"revision":3}`, fleetPath + "/rollback": `{"to":2}`} {
-			t.Run(name+" "+body, func(t *testing.T) {
-				t.Parallel()
-				r := newSitesRig(t)
-				r.expose("other", plainSite)
-				r.expose("a", secureSite)
-				served := r.latest()
-				c.remove(r)
-				for _, dry := range []bool{true, false} {
-					var got wire.Changed
-					r.post(fmt.Sprint(path, "?dry_run=", dry), body).into(&got)
-					_, renewed := r.ledger.state().Certificate("default", host)
-					restores := c.notice == ""
-					if renewed != (restores && !dry) || slices.Contains(got.RestoredCertificates, host) != restores {
-						t.Fatalf("renewed: %v, the response is %+v", renewed, got)
-					}
-					if !restores {
-						contains(t, got.Notices, c.notice, command)
-					}
-				}
-				if c.notice == "" {
-					r.wantContent(served) // with the challenge route
-				}
-			})
-		}
-	}
-}
-
-func TestRevertOrdersNoCertificateUnasked(t *testing.T) {
-	t.Parallel()
-	const host = "a.example.com"
-	admin := newSitesRig(t)
-	isRenewed := func() bool {
-		_, ok := admin.ledger.state().Certificate("default", host)
-		return ok
-	}
-	admin.expose("other", plainSite)
-	admin.expose("a", secureSite)
-	deleted := admin.unexpose("a")
-	admin.post(revertPath, `{"revision":3,"expect_revision":2}`).refused(wire.CodeRevisionConflict)
-
-	r := newRigOn(t, newNode(admin.ledger), withSecret, withEnvoy, withSealer)
-	r.revert(deleted, "", "Authorization", mint(t, "viewer", "default", "viewer")).refused(wire.CodeForbidden)
-	ofFleet := mint(t, "operator", "default", "operator", func(c *api.Claims) { c.Fleet = "edge" })
-	got := decoded[wire.Changed](r.revert(deleted, "", "Authorization", ofFleet), 201)
-	contains(t, got.Notices, "operator for the whole tenant", "ecpctl expose a.example.com --issuer default")
-
-	// This deletion has not stopped the renewal.
-	admin.revert(admin.unexpose("a"), "").is(201)
-	if isRenewed() {
-		t.Error("the certificate is renewed")
-	}
-
-	admin.put(secretsPath+"/b.example.com", tlsSecret(issued(t, "b", "ca", 90*24*time.Hour, "b.example.com"))).is(201)
-	admin.expose("b", `{"targets":["10.0.0.5:80"],"tls":{"secret":"b.example.com"}}`)
-	if got = decoded[wire.Changed](admin.revert(admin.unexpose("b"), ""), 201); got.Notices != nil || got.RestoredCertificates != nil {
-		t.Errorf("an uploaded certificate gives %+v", got)
 	}
 }
 

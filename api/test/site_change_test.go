@@ -133,10 +133,8 @@ func TestSiteRoles(t *testing.T) {
 	r.patchSite("", `{"tls":null,"accept_terms":true}`, as("operator", "")...).is(200)
 	r.patchSite("", `{"service":"web","tls":{"mode":"auto"}}`, as("operator", "edge")...).is(200)
 	got := decoded[wire.SiteChanged](r.delete(exposedPath, as("operator", "edge")...), 200)
-	contains(t, got.Notices, "may still be renewed")
-	if _, kept := r.ledger.state().Certificate("default", "app.example.com"); !kept || got.Change == nil {
-		t.Errorf("the fleet's operator gets %+v", got)
-	}
+	contains(t, got.Actions, "is no longer renewed")
+	r.wantRenewed()
 }
 
 // refusesBatches is a node that accepts everything but the change itself.

@@ -17,37 +17,29 @@ func TestAliasHasItsOwnCertificate(t *testing.T) {
 	t.Parallel()
 	const host, alias = "a.example.com", "www.example.com"
 	r := newSitesRig(t)
-	renews := func(want ...string) {
-		t.Helper()
-		for _, name := range []string{host, alias} {
-			if _, got := r.ledger.state().Certificate("default", name); got != slices.Contains(want, name) {
-				t.Fatalf("%s is renewed: %t", name, got)
-			}
-		}
-	}
 	r.expose("other", plainSite)
 	r.expose("a", secureSite)
 	r.expose("a", `{"alias":["www.example.com"]}`)
-	renews(host, alias)
+	r.wantRenewed(host, alias)
 	removal := r.expose("a", `{"alias":null}`)
-	renews(host)
+	r.wantRenewed(host)
 	r.revert(removal, "").is(201)
-	renews(host, alias)
+	r.wantRenewed(host, alias)
 
 	r.put(secretsPath+"/narrow", tlsSecret(selfSigned(t, x509.Certificate{DNSNames: []string{host}}))).is(201)
 	r.put(secretsPath+"/wide", tlsSecret(selfSigned(t, x509.Certificate{DNSNames: []string{"*.example.com"}}))).is(201)
 	r.send(http.MethodPatch, fleetPath+"/sites/"+host, `{"tls":{"secret":"narrow"}}`).refused(wire.CodeInvalid, "alias")
 	r.expose("a", `{"tls":{"secret":"wide"}}`)
-	renews()
+	r.wantRenewed()
 
 	r.expose("a", `{"tls":{"mode":"auto"}}`)
-	renews(host, alias)
+	r.wantRenewed(host, alias)
 	secret, _ := r.ledger.state().Secret("default", alias)
 	if got := secret.GetInfo().GetCertificates()[0].GetDnsNames(); !slices.Equal(got, []string{"*.example.com"}) {
 		t.Errorf("until its certificate is issued, the alias has one for %q", got)
 	}
 	r.unexpose("a")
-	renews()
+	r.wantRenewed()
 }
 
 func TestPortSiteKeepsChallengesOutOfOtherSites(t *testing.T) {

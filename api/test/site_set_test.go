@@ -85,9 +85,7 @@ func TestPutSites(t *testing.T) {
 	fewer := setOf(secureEntry("a.example.com"), plainEntry("c.test", annWithOne))
 	contains(t, r.putSites("", fewer).hasOutcomes("c.test updated").Unlisted, "b.example.com")
 	r.putSites("?prune=true", fewer).hasOutcomes("b.example.com removed")
-	if r.hasCertificate("b.example.com") || !r.hasCertificate("a.example.com") {
-		t.Error("pruning must release exactly the pruned site's certificate")
-	}
+	r.wantRenewed("a.example.com")
 	r.putSites("", setOf(plainEntry("c.test", annWithTwo))).hasOutcomes("c.test updated")
 	r.putSites("", setOf(plainEntry("c.test", annWithTwo))).hasOutcomes()
 	if export := r.get(siteSetPath).is(200).raw; strings.Contains(string(export), "SHA") {

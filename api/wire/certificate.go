@@ -172,6 +172,8 @@ type ManagedCertificate struct {
 	At     time.Time         `json:"at"`
 	By     string            `json:"by"`
 	Status CertificateStatus `json:"status"`
+	// FollowsSite means that it was ordered for a site, and is renewed only while it is in service.
+	FollowsSite bool `json:"follows_site,omitempty"`
 }
 
 // CertificateStatus is how far the control plane is with a certificate.

@@ -13,4 +13,6 @@
 // as a secret. If the leader dies at any step, nothing is lost, because the next leader resumes the
 // same order. The package must never keep state that a new leader could not reconstruct. Apply
 // discards a write if the certificate, its issuer or its secret has changed in the meantime.
+//
+// The certificate of a site is renewed only while a revision in service uses it; see reconciler.
 package certificates

@@ -62,6 +62,8 @@ type Options struct {
 type Renewer struct {
 	Options
 
+	reconciler *reconciler
+
 	// wake asks for a pass, and freed reports that an attempt has ended. Both have capacity 1.
 	wake, freed chan struct{}
 	// cloudflareTransport carries the requests to Cloudflare. Tests replace it.
@@ -120,7 +122,7 @@ func New(o Options) *Renewer {
 		o.Now = time.Now
 	}
 	return &Renewer{
-		Options: o, wake: make(chan struct{}, 1), freed: make(chan struct{}, 1),
+		Options: o, reconciler: newReconciler(o), wake: make(chan struct{}, 1), freed: make(chan struct{}, 1),
 		running: map[certificate]attempt{}, askAt: map[certificate]time.Time{},
 		accounts: map[accountID]*sharedAccount{}, cloudflareTransport: newCloudflareTransport(),
 	}
@@ -138,6 +140,7 @@ func (r *Renewer) Run(ctx context.Context) error {
 		r.mu.Unlock()
 		var working sync.WaitGroup
 		defer working.Wait()
+		working.Go(func() { r.reconciler.run(ctx) })
 		for ctx.Err() == nil {
 			r.awaitPass(ctx, r.pass(ctx, &working), &working)
 		}
@@ -189,7 +192,8 @@ func (r *Renewer) pauseAfterEnded() time.Duration {
 }
 
 // Applied implements cluster.Observer. It never blocks.
-func (r *Renewer) Applied(_ *fsm.State, events []*fsmpb.Event) {
+func (r *Renewer) Applied(st *fsm.State, events []*fsmpb.Event) {
+	r.reconciler.observe(st, events)
 	if events == nil {
 		r.wakeUp()
 	}

@@ -4,10 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -110,9 +106,10 @@ func (x *exposeTest) hasDocuments(want string) {
 	}
 }
 
-// hasCertificates checks the managed certificates, written as NAME@FLEET,FLEET.
+// hasCertificates checks the managed certificates after the leader's pass, written as NAME@FLEET,FLEET.
 func (x *exposeTest) hasCertificates(want string) {
 	x.t.Helper()
+	x.node.reconcileRenewals(x.t)
 	var got []string
 	for _, c := range decode[wire.List[wire.ManagedCertificate]](x.run("certificates list -o json")).Items {
 		got = append(got, c.Name+"@"+strings.Join(c.Fleets, ","))
@@ -197,8 +194,8 @@ func TestExposeInSeveralFleets(t *testing.T) {
 	x.resources().prints("www.a.test")
 	x.leavesAlone("expose b.test web").exits(cli.ExitUsage).complains("edge, other")
 	x.run("expose a.test --delete --fleet edge").exits(cli.ExitDone).prints("fleet other uses it")
-	x.run("expose a.test --delete --fleet other").exits(cli.ExitDone)
-	x.hasCertificates("")
+	x.run("expose a.test --delete --fleet other").exits(cli.ExitDone).prints("ordered by hand", "ecpctl certificates delete a.test")
+	x.hasCertificates("a.test@edge,other")
 }
 
 func TestExposeSharesGateways(t *testing.T) {
@@ -251,28 +248,6 @@ func TestExposeConcurrently(t *testing.T) {
 	x.resources().prints("0.test", "1.test", "2.test", "3.test")
 	together("expose %d.test --delete")
 	x.hasDocuments("")
-	x.hasCertificates("")
-}
-
-// TestExposeResumes fails the release of a deleted site's certificate, and runs the command again.
-func TestExposeResumes(t *testing.T) {
-	t.Parallel()
-	x := newExposeTest(t)
-	target, err := url.Parse(x.server)
-	if err != nil {
-		t.Fatal(err)
-	}
-	flaky := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodDelete && strings.Contains(r.URL.Path, "/certificates/") {
-			reply(w, http.StatusConflict, wire.Problem{Status: http.StatusConflict, Code: wire.CodeQuotaExceeded, Detail: "full"})
-			return
-		}
-		httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
-	}))
-	defer flaky.Close()
-	x.run("expose a.test web --accept-terms").exits(cli.ExitDone)
-	ecpctl(t, flaky.URL, "", "expose", "a.test", "--delete").exits(cli.ExitFailed).complains("ecpctl certificates delete a.test")
-	x.run("expose a.test --delete").exits(cli.ExitDone)
 	x.hasCertificates("")
 }
 

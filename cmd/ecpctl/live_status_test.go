@@ -132,7 +132,7 @@ func TestRejectedEndpointsAndSecretsAreShown(t *testing.T) {
 	}
 }
 
-func TestSiteIsNotRenewedAfterAnAutomaticRollback(t *testing.T) {
+func TestSiteIsRenewedAfterAnAutomaticRollback(t *testing.T) {
 	t.Parallel()
 	p := newPipeline(t)
 	p.run("", "create fleet edge").exits(cli.ExitDone)
@@ -142,11 +142,12 @@ func TestSiteIsNotRenewedAfterAnAutomaticRollback(t *testing.T) {
 	p.run("", "expose other.test 10.0.0.6:80 --no-tls").exits(cli.ExitDone)
 	p.run("", "sites").omits("not renewed")
 	p.run("", "expose shop.example.com --delete").exits(cli.ExitDone)
+	p.node.reconcileRenewals(t)
 	p.node.verdict(t, fsmpb.RolloutVerdict_FAIL, "rejected")
+	p.node.reconcileRenewals(t)
 
-	p.run("", "sites www.example.com").prints("not renewed; run: ecpctl expose shop.example.com")
-	p.runAdvice(p.run("", "sites").out, "not renewed; run:")
 	p.run("", "sites").prints("shop.example.com").omits("not renewed")
+	p.run("", "certificates get shop.example.com").exits(cli.ExitDone)
 	p.run("", "certificates get www.example.com").exits(cli.ExitDone)
 }
 

@@ -105,6 +105,14 @@ func (l *singleNode) NodeID() string { return "cp-0" }
 // concurrent use.
 var openAPIDocument = sync.OnceValues(func() (*checker.Checker, error) { return checker.New(context.Background()) })
 
+// reconcileRenewals stops and resumes renewals, as the leader does after a revision.
+func (l *singleNode) reconcileRenewals(t *testing.T) {
+	t.Helper()
+	if r, err := l.Propose(t.Context(), apitest.ReconcileRenewals(l.State(), "default")); err != nil || r.GetCode() != "" {
+		t.Fatal(r, err)
+	}
+}
+
 // startAPI serves the real API. Every request and answer is checked against the
 // OpenAPI document.
 func startAPI(t *testing.T, secret string) (string, *singleNode) {

@@ -63,7 +63,7 @@ func TestHintsMentionOnlyFirst(t *testing.T) {
 func TestFleetOperatorRemovesASiteWithACertificate(t *testing.T) {
 	t.Parallel()
 	const secret = "0123456789abcdef0123456789abcdef"
-	s, _ := startAPI(t, secret)
+	s, node := startAPI(t, secret)
 	file := filepath.Join(write(t, map[string]string{"secret": secret}), "secret")
 	as := func(role string) func(stdin, line string) *result {
 		token := ecpctl(t, s, "", strings.Fields("token create --subject ann --secret-file "+file+" --role "+role)...).exits(cli.ExitDone).out
@@ -75,12 +75,15 @@ func TestFleetOperatorRemovesASiteWithACertificate(t *testing.T) {
 	kept := plainSites("a.test", "b.test", "c.test")
 	for _, line := range []string{"sites apply -f - --prune --wait", "sites delete shop.example.com"} {
 		admin("accept-terms: true\n"+kept+"  shop.example.com: {targets: 10.0.0.5:80}\n", "sites apply -f -").exits(cli.ExitDone)
-		operator(kept, line).exits(cli.ExitDone).complains("notice: the certificate for shop.example.com is still renewed",
-			"ecpctl certificates delete shop.example.com")
+		operator(kept, line).exits(cli.ExitDone).prints("certificate shop.example.com is no longer renewed")
+		node.reconcileRenewals(t)
+		if _, renewed := node.State().Certificate("default", "shop.example.com"); renewed {
+			t.Errorf("after %q, the certificate is still renewed", line)
+		}
 		operator("", "sites export").exits(cli.ExitDone).omits("shop.example.com")
 	}
 
-	// Deleting a certificate that is still in use would let it expire.
+	// A certificate that is still in use stays.
 	const (
 		before       = "  shop.example.com: {targets: 10.0.0.5:80, alias: [a.example.com, b.example.com]}\n  d.test: {delete: true}\n"
 		dropsAliases = "  shop.example.com: {targets: 10.0.0.5:80}\n"
@@ -92,10 +95,7 @@ func TestFleetOperatorRemovesASiteWithACertificate(t *testing.T) {
 		{sharesSecret, "sites apply -f - --wait"},
 	} {
 		admin(kept+before, "sites apply -f -").exits(cli.ExitDone)
-		got := operator(kept+c.after, c.line).exits(cli.ExitDone).
-			complains("run: ecpctl certificates delete a.example.com && ecpctl certificates delete b.example.com")
-		if strings.Contains(got.stderr, "certificates delete shop.example.com") {
-			t.Errorf("%q recommends deleting a certificate that is in use: %s", c.line, got.stderr)
-		}
+		operator(kept+c.after, c.line).exits(cli.ExitDone).
+			prints("a.example.com is no longer renewed", "b.example.com is no longer renewed").omits("shop.example.com is no longer")
 	}
 }

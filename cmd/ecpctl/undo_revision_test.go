@@ -52,16 +52,18 @@ func TestUndoingADeletionRenewsTheCertificate(t *testing.T) {
 	x.run("expose shop.example.com 10.0.0.5:80 --accept-terms").exits(cli.ExitDone)
 	for _, undo := range []string{"revert 2", "rollback --fleet edge --to 3"} {
 		x.run("sites delete shop.example.com").exits(cli.ExitDone).prints("no longer renewed")
+		x.hasCertificates("")
 		x.run(undo + " --dry-run").exits(cli.ExitDone).prints("certificate shop.example.com would be renewed again")
-		x.run("certificates get shop.example.com").exits(cli.ExitFailed)
+		x.hasCertificates("")
 		x.run(undo).exits(cli.ExitDone).prints("certificate shop.example.com is renewed again")
-		x.run("certificates get shop.example.com").exits(cli.ExitDone)
+		x.hasCertificates("shop.example.com@edge")
 	}
 
 	const repair = "expose shop.example.com --issuer default --fleet edge --tenant default"
 	x.run("certificates delete shop.example.com").exits(cli.ExitDone)
 	x.run("sites delete shop.example.com").exits(cli.ExitDone)
-	x.run("revert 6").exits(cli.ExitDone).complains("no longer renewed", "ecpctl "+repair)
+	x.run("revert 6").exits(cli.ExitDone).omits("renewed again")
+	x.hasCertificates("")
 	x.run(repair).exits(cli.ExitDone)
 	x.run("certificates get shop.example.com").exits(cli.ExitDone)
 }

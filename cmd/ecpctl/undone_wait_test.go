@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/org/envoy-control-plane/api/client"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/cmd/ecpctl/internal/cli"
 )
@@ -85,7 +84,7 @@ func TestRevertOfSeveralRevisionsNamesAll(t *testing.T) {
 	ecpctl(t, s.url, "", "rollout", "status", "--fleet", "edge").exits(cli.ExitDone).prints("revision 5 reverts revisions 2, 4")
 }
 
-func TestAbortingADeletionRenewsTheCertificate(t *testing.T) {
+func TestAbortedDeletionNeverStopsTheRenewal(t *testing.T) {
 	t.Parallel()
 	p := newPipeline(t)
 	p.run("", "create fleet edge").exits(cli.ExitDone)
@@ -93,9 +92,11 @@ func TestAbortingADeletionRenewsTheCertificate(t *testing.T) {
 	p.run("", "expose shop.example.com 10.0.0.5:80 --accept-terms").exits(cli.ExitDone)
 	p.spread()
 	p.run("", "expose other.test 10.0.0.6:80 --no-tls").exits(cli.ExitDone)
-	p.run("", "sites delete shop.example.com").exits(cli.ExitDone).prints("no longer renewed")
-	p.writesNothing("", "rollout abort --fleet edge --dry-run").exits(cli.ExitDone).prints("would be renewed again")
-	p.run("", "rollout abort --fleet edge").exits(cli.ExitDone).prints("certificate shop.example.com is renewed again")
+	p.run("", "sites delete shop.example.com").exits(cli.ExitDone).prints("no longer renewed once this change is stable")
+	p.node.reconcileRenewals(t)
+	p.run("", "certificates get shop.example.com").exits(cli.ExitDone)
+	p.run("", "rollout abort --fleet edge").exits(cli.ExitDone)
+	p.node.reconcileRenewals(t)
 	p.run("", "certificates get shop.example.com").exits(cli.ExitDone)
 }
 
@@ -118,17 +119,4 @@ func TestRevertNamesTheRevisionOfAProtection(t *testing.T) {
 		x.run("expose " + line).exits(cli.ExitDone)
 	}
 	x.run("revert 2").exits(cli.ExitFailed).complains("which it got in revision 4")
-}
-
-func TestRevertOfADeletionByAnOlderClient(t *testing.T) {
-	t.Parallel()
-	x := newExposeTest(t)
-	x.run("expose other.test 10.0.0.6:80 --no-tls").exits(cli.ExitDone)
-	x.run("expose shop.example.com 10.0.0.5:80 --accept-terms").exits(cli.ExitDone)
-	_, err := x.client.DeleteSite(t.Context(), "edge", "shop.example.com", wire.SiteChangeOptions{}, client.SiteOptions{KeepCertificate: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	x.run("certificates delete shop.example.com").exits(cli.ExitDone)
-	x.run("revert 3").exits(cli.ExitDone).complains("by an older ecpctl")
 }

@@ -15,23 +15,13 @@ import (
 // Tenant gives access to what a site needs outside its fleet, with the caller's permissions. Secret
 // and Certificate return nil for a missing object.
 type Tenant interface {
-	Renewals
-
 	HasEndpoints(ctx context.Context, service string) (bool, error)
 	Secret(ctx context.Context, name string) (*wire.Secret, error)
+	Certificate(ctx context.Context, name string) (*wire.ManagedCertificate, error)
 	Issuers(ctx context.Context) ([]wire.Issuer, error)
 
 	PutIssuer(ctx context.Context, name string, in wire.IssuerPut) error
 	PutCertificate(ctx context.Context, name string, in wire.ManagedCertificatePut) error
-}
-
-// Renewals is the part of a [Tenant] that [Change.ReleaseCertificate] needs.
-type Renewals interface {
-	Certificate(ctx context.Context, name string) (*wire.ManagedCertificate, error)
-	// FleetUsingSecret returns a fleet whose newest revision references a secret, or "".
-	FleetUsingSecret(ctx context.Context, name string) (string, error)
-	// ReleaseCertificate deletes a certificate so that undoing the fleet's change can restore it.
-	ReleaseCertificate(ctx context.Context, name, fleet string) error
 }
 
 // CheckReferences checks the service and the secret that the change names.
@@ -232,133 +222,36 @@ func (o *order) put(ctx context.Context, host string, in wire.ManagedCertificate
 	return nil
 }
 
-// ReleaseError is the error of [Change.ReleaseCertificate].
-type ReleaseError struct {
-	// Names are the certificates that could not be released. Only those are safe to delete by hand: the
-	// site may still use its own, and another site may use one that this site has dropped.
-	Names []string
-	// cause is the first failure.
-	cause error
-}
-
-func (e *ReleaseError) Error() string {
-	return fmt.Sprintf("release the certificate %s: %v", strings.Join(e.Names, ", "), e.cause)
-}
-
-func (e *ReleaseError) Unwrap() error { return e.cause }
-
-// DeleteCommand returns the command line that completes the release.
-func (e *ReleaseError) DeleteCommand() string {
-	commands := make([]string, len(e.Names))
-	for i, name := range e.Names {
-		commands[i] = "ecpctl certificates delete " + wire.ShellWord(name)
-	}
-	return strings.Join(commands, " && ")
-}
-
-// add records the result of releasing one certificate.
-func (e *ReleaseError) add(name string, err error) {
-	if err != nil {
-		e.Names = append(e.Names, name)
-		e.cause = cmp.Or(e.cause, err)
-	}
-}
-
-// ReleaseCertificate stops renewing the certificates that the site no longer uses, unless something
-// else does. This step comes last, so that a failed change cannot leave a site without renewals.
-// Any error is a [*ReleaseError].
-func (c *Change) ReleaseCertificate(ctx context.Context, t Renewals) error {
-	failure := &ReleaseError{}
-	failure.add(c.Host, c.releaseMain(ctx, t))
-	if IsAutomatic(c.Result.Previous) {
-		for _, alias := range c.Result.Previous.Alias {
-			failure.add(alias, c.releaseAlias(ctx, t, alias))
-		}
-	}
-	if failure.cause != nil {
-		return failure
-	}
-	return nil
-}
-
-func (c *Change) releaseAlias(ctx context.Context, t Renewals, alias string) error {
-	if IsAutomatic(c.Result.Spec) && slices.Contains(c.Result.Spec.Alias, alias) {
-		return nil
-	}
-	x, err := t.Certificate(ctx, alias)
-	if err != nil || x == nil {
-		return err
-	}
-	return c.stopRenewal(ctx, t, alias)
-}
-
-func (c *Change) releaseMain(ctx context.Context, t Renewals) error {
-	if c.Patch != nil && (c.Patch.TLS == nil || c.Patch.TLS.Mode == wire.TLSAuto) {
-		return nil
-	}
-	name := c.Host
-	x, err := t.Certificate(ctx, name)
-	switch {
-	case err != nil || x == nil:
-		return err
-	case IsAutomatic(c.Result.Spec):
-		c.notice("tls.secret", "renewals still replace the secret %s; to keep your own certificate in it, run: ecpctl certificates delete %s",
-			name, wire.ShellWord(name))
-	// After an interrupted run, only its settings show that the certificate was ordered for the site.
-	case IsAutomatic(c.Result.Previous), slices.Equal(x.Names, []string{name}) && slices.Contains(x.Fleets, c.Fleet):
-		return c.stopRenewal(ctx, t, name)
-	}
-	return nil
-}
-
 // IsAutomatic reports whether a site, which may be nil, has a managed certificate of its own.
 func IsAutomatic(spec *wire.SiteSpec) bool {
 	return spec != nil && spec.TLS != nil && spec.TLS.Mode == wire.TLSAuto
 }
 
-// AutomaticNames returns the host of the site whose ListenerSet has an ID, and those of its names that
-// use the secret that a managed certificate of their own would have.
-func AutomaticNames(id string, documents Lookup) (host string, automatic []string) {
-	if !strings.HasPrefix(id, "ListenerSet/") {
-		return "", nil
+// ownSecrets returns the site's names that use the secret which a managed certificate of their own has.
+func (s site) ownSecrets() []string {
+	if secret, _ := s.secret(); secret != s.host {
+		return nil
 	}
-	s := site{documents.hostOf(documents.find(id)), documents}
-	if secret, _ := s.secret(); s.host == "" || secret != s.host {
-		return "", nil
-	}
-	automatic = []string{s.host}
+	own := []string{s.host}
 	secrets := s.aliasSecrets()
 	for _, alias := range s.aliases() {
 		if secrets[alias] == alias {
-			automatic = append(automatic, alias)
+			own = append(own, alias)
 		}
 	}
-	return s.host, automatic
+	return own
 }
 
-// stopRenewal deletes one of the site's managed certificates, unless a fleet uses its secret.
-func (c *Change) stopRenewal(ctx context.Context, t Renewals, name string) error {
-	if c.DryRun {
-		c.record("certificate %s would no longer be renewed, unless something else uses it", name)
-		return nil
-	}
-	fleet, err := t.FleetUsingSecret(ctx, name)
-	if err != nil {
-		return err
-	}
-	if fleet != "" {
-		c.record("certificate %s is still renewed, because fleet %s uses it", name, fleet)
-		return nil
-	}
-	if err := t.ReleaseCertificate(ctx, name, c.Fleet); err != nil {
-		return err
-	}
-	if name == c.Host {
-		c.Result.CertificateDeleted = name
-	}
-	c.record("certificate %s is no longer renewed; its secret is kept", name)
-	return nil
+func ownSecretsOnlyIn(s, other site) []string {
+	others := other.ownSecrets()
+	return slices.DeleteFunc(s.ownSecrets(), func(name string) bool { return slices.Contains(others, name) })
 }
+
+// AddedSecrets returns the secrets, named after the site or an alias, that the site uses only after the change.
+func (p *Plan) AddedSecrets() []string { return ownSecretsOnlyIn(p.after, p.before) }
+
+// DroppedSecrets is like [Plan.AddedSecrets], for those that the site no longer uses.
+func (p *Plan) DroppedSecrets() []string { return ownSecretsOnlyIn(p.before, p.after) }
 
 func (c *Change) record(format string, args ...any) {
 	c.Result.Actions = append(c.Result.Actions, fmt.Sprintf(format, args...))

@@ -50,6 +50,7 @@ func certificateAt(st *fsm.State, x *fsmpb.ManagedCertificate, now time.Time) wi
 	return wire.ManagedCertificate{
 		Name: x.GetName(), Tenant: x.GetTenant(), Names: x.GetSpec().GetNames(), Issuer: x.GetSpec().GetIssuer(), Profile: x.GetSpec().GetProfile(),
 		Fleets: st.CertificateFleets(x.GetTenant(), x.GetName()), Index: x.GetIndex(), At: rest.Time(x.GetAt()), By: x.GetBy(), Status: Status(st, x, now),
+		FollowsSite: fsm.IsReleasable(x),
 	}
 }
 
@@ -163,6 +164,9 @@ func (s *Service) PrepareSecret(c *rest.Call, st *fsm.State, command *fsmpb.PutC
 	tenant, name := command.Tenant, command.Name
 	x, exists := st.Secret(tenant, name)
 	var out PreparedSecret
+	if exists && command.ForSite && !command.KeepFleets {
+		addCurrentFleets(st, command)
+	}
 	if exists && !command.KeepFleets {
 		out.widened = !secrets.ServesAll(x, command.Spec.Fleets)
 		out.withdrawn = s.deps.Secrets.MustWithdrawCopy(st, x, command.Spec.Fleets)
@@ -184,9 +188,9 @@ func (s *Service) PrepareSecret(c *rest.Call, st *fsm.State, command *fsmpb.PutC
 		}
 	}
 	secret.Fleets = command.Spec.Fleets
-	secret.ExpectVersion = x.GetVersion()
+	secret.ExpectVersion = cmp.Or(x.GetVersion(), fsm.VersionNone)
 	_, err := s.node.ProposeWithoutKey(c, &fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: secret}})
-	if fsm.CodeOf(err) == fsm.CodeRevisionConflict { // the certificate has just been issued or copied
+	if fsm.CodeOf(err) == fsm.CodeRevisionConflict { // the certificate has just been issued, copied or ordered
 		if st, err = s.node.ConfirmedState(c.Ctx); err != nil {
 			return out, err
 		}
@@ -195,6 +199,14 @@ func (s *Service) PrepareSecret(c *rest.Call, st *fsm.State, command *fsmpb.PutC
 	command.KeepFleets = true
 	command.Renew = command.Renew || out.withdrawn
 	return out, err
+}
+
+// addCurrentFleets keeps the order of a site from taking the certificate away from another fleet, whose
+// site may have ordered it at the same time.
+func addCurrentFleets(st *fsm.State, command *fsmpb.PutCertificate) {
+	current := st.CertificateFleets(command.Tenant, command.Name)
+	command.KeepFleets = secrets.ServesAll(&fsmpb.Secret{Fleets: current}, command.Spec.Fleets)
+	command.Spec.Fleets = rest.SortedSet(slices.Concat(current, command.Spec.Fleets))
 }
 
 func (s *Service) writeCertificate(c *rest.Call, raw []byte, command *fsmpb.PutCertificate, prepared PreparedSecret) (*rest.Response, error) {

@@ -127,8 +127,8 @@ func impliedIssuer(st *fsm.State, tenant, name string, dnsNames []string) (strin
 
 // ExplicitIssuer returns the issuer of a site's certificate, or "" if it is the default for that host.
 func ExplicitIssuer(st *fsm.State, tenant, host string) string {
-	certificate, _ := st.Certificate(tenant, host)
-	issuer := certificate.GetSpec().GetIssuer()
+	spec, _ := st.RenewalSpec(tenant, host)
+	issuer := spec.GetIssuer()
 	if usual, _ := defaultIssuer(st, tenant, host); usual == issuer {
 		return ""
 	}

@@ -40,8 +40,8 @@ func awaitsProxies(st *fsm.State, x *fsmpb.ManagedCertificate) bool {
 	return len(serving) == 0 || slices.ContainsFunc(serving, fleetstate.IsRollingOut)
 }
 
-// RenewalIssuer returns the issuer to suggest for a certificate. Its former settings may be nil.
-func RenewalIssuer(st *fsm.State, tenant, host string, former *fsmpb.CertificateSpec) string {
+// renewalIssuer returns the issuer to suggest for a certificate. Its former settings may be nil.
+func renewalIssuer(st *fsm.State, tenant, host string, former *fsmpb.CertificateSpec) string {
 	if _, exists := st.Issuer(tenant, former.GetIssuer()); exists && CheckLocalCertificate(st, tenant, former) == nil {
 		return former.GetIssuer()
 	}
@@ -50,16 +50,16 @@ func RenewalIssuer(st *fsm.State, tenant, host string, former *fsmpb.Certificate
 }
 
 // RenewCommand returns the command that resumes the renewal of a site's certificate, or "" if it is
-// renewed or was uploaded. Unlike a manual rollback, an automatic one restores no renewal.
+// renewed or was uploaded.
 func RenewCommand(st *fsm.State, tenant string, s *wire.Site) string {
 	name := s.Certificate.Secret
 	secret, _ := st.Secret(tenant, name)
 	former := secret.GetStoppedRenewal().GetSpec()
 	wasRenewed := former != nil || secret.GetBy() == fsm.ByCertificates
-	if _, managed := st.Certificate(tenant, name); managed || !wasRenewed {
+	if _, managed := st.RenewalSpec(tenant, name); managed || !wasRenewed {
 		return ""
 	}
-	issuer := wire.ShellWord(RenewalIssuer(st, tenant, s.Host, former))
+	issuer := wire.ShellWord(renewalIssuer(st, tenant, s.Host, former))
 	dnsNames := former.GetNames()
 	if chain := secret.GetInfo().GetCertificates(); former == nil && len(chain) > 0 {
 		dnsNames = chain[0].GetDnsNames()

@@ -71,14 +71,7 @@ func (s *Service) rollbackFleet(c *rest.Call) (*rest.Response, error) {
 		}
 		command.Op = &fsmpb.Command_ChangeFleet{ChangeFleet: again}
 	}
-	a, err := s.change(c, pipeline.Submission{Command: command, Raw: raw, Kind: review.Rollback, Restores: to.To})
-	if err != nil {
-		return nil, err
-	}
-	if body, ok := a.Body.(*wire.Changed); ok {
-		s.renewAfterRollback(c, source, body)
-	}
-	return a, nil
+	return s.change(c, pipeline.Submission{Command: command, Raw: raw, Kind: review.Rollback, Restores: to.To})
 }
 
 // checkUndo refuses an urgent undo of the site check's own revert. That check ignores rollbacks, so
@@ -199,15 +192,38 @@ func (s *Service) change(c *rest.Call, in pipeline.Submission) (*rest.Response, 
 	case create:
 		in.Change.Create = true
 	}
+	before := s.node.State() // afterwards, the leader may have resumed the renewals already
 	o, err := s.deps.Pipeline.Submit(c, in)
 	if err != nil {
 		return nil, err
 	}
 	if !dry {
-		return &rest.Response{Status: rest.WriteStatus(changeResult(o.Result)), Body: s.WriteResponse(c, s.node.State(), in.Change, o)}, nil
+		after := s.node.State()
+		body := s.WriteResponse(c, after, in.Change, o)
+		body.RestoredCertificates = resumedCertificates(c, in.Kind, before, after, body.Revision)
+		return &rest.Response{Status: rest.WriteStatus(changeResult(o.Result)), Body: body}, nil
 	}
 	body, err := s.DryRunResponse(c, c.Param("fleet"), in.Change, o, content)
-	return &rest.Response{Body: body}, err
+	if err != nil {
+		return nil, err
+	}
+	body.RestoredCertificates = resumedCertificates(c, in.Kind, o.Before, o.After, 0)
+	return &rest.Response{Body: body}, nil
+}
+
+// resumedCertificates returns the released certificates that a rollback or a revert puts into service
+// again with a revision, which is the newest for 0. The leader resumes their renewal.
+func resumedCertificates(c *rest.Call, kind review.Kind, before, after *fsm.State, revision uint64) []string {
+	tenant, fleet := c.Param("tenant"), c.Param("fleet")
+	from, _ := before.Revision(tenant, fleet, 0)
+	to, _ := after.Revision(tenant, fleet, revision)
+	if kind != review.Rollback && kind != review.Revert || c.Replayed {
+		return nil
+	}
+	return slices.DeleteFunc(fsm.AddedSecrets(from, to), func(name string) bool {
+		secret, _ := before.Secret(tenant, name)
+		return !before.CanResume(tenant, name) || !fsm.Serves(secret, fleet)
+	})
 }
 
 // WriteResponse returns the response to a command that creates a revision. after is the state with it, and ch

@@ -37,15 +37,7 @@ func (s *Service) control(action fsmpb.ControlRollout_Action) rest.Handler {
 		}
 		// An abort and a retry restore an earlier revision. The other actions create none.
 		op := &fsmpb.Command_ControlRollout{ControlRollout: command}
-		a, err := s.change(c, pipeline.Submission{Command: &fsmpb.Command{Op: op}, Raw: raw, Kind: review.Rollback})
-		if err != nil {
-			return nil, err
-		}
-		if body, ok := a.Body.(*wire.Changed); ok && body.Restored > 0 { // an abort has rolled the fleet back
-			source, _ := s.node.State().Revision(command.Tenant, command.Fleet, body.Restored)
-			s.renewAfterRollback(c, source, body)
-		}
-		return a, nil
+		return s.change(c, pipeline.Submission{Command: &fsmpb.Command{Op: op}, Raw: raw, Kind: review.Rollback})
 	}
 }
 

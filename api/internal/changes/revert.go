@@ -36,18 +36,7 @@ func (s *Service) revertRevision(c *rest.Call) (*rest.Response, error) {
 		return nil, err
 	}
 	x := s.newRevert(c.ID, to)
-	renewals, err := s.renewalsOfRevert(c, raw, x)
-	if err != nil {
-		return nil, x.problem(err)
-	}
 	in := pipeline.Submission{Command: x.asCommand(), Change: x.changeSet(c.Ctx), Raw: raw, Kind: review.Revert}
-	if c.Query.Get("dry_run") != "true" && slices.ContainsFunc(renewals, renewal.isRestorable) {
-		// The renewals come first, because the translation adds their challenge routes.
-		in.Prerequisite = func() error {
-			s.restoreRenewals(c, renewals)
-			return nil
-		}
-	}
 	a, err := s.change(c, in)
 	if err != nil {
 		return nil, x.problem(err)
@@ -55,7 +44,6 @@ func (s *Service) revertRevision(c *rest.Call) (*rest.Response, error) {
 	if body, ok := a.Body.(*wire.Changed); ok {
 		x.relocate(body.Warnings)
 		x.relocate(body.Notices)
-		reportRenewals(c, s.node.State(), body, renewals)
 	}
 	return a, nil
 }

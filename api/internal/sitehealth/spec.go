@@ -18,7 +18,7 @@ func siteSpec(st *fsm.State, rev *fsm.Revision, list *sitelist.List, host string
 		return nil
 	}
 	tenant := rev.Info.GetTenant()
-	_, managed := st.Certificate(tenant, host)
+	_, managed := st.RenewalSpec(tenant, host)
 	spec := list.Spec(host, documents, managed)
 	if spec != nil && spec.TLS != nil && spec.TLS.Mode == wire.TLSAuto {
 		if issuer := certificates.ExplicitIssuer(st, tenant, host); issuer != "" {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -36,6 +35,8 @@ type siteChange struct {
 	users []string
 	// copies has the planned [handover] for each of the ordered secrets.
 	copies map[string]secretCopy
+	// ordered is the plan whose certificates the write orders, or nil until it is submitted.
+	ordered *site.Plan
 }
 
 // errNoSite ends the deletion of a site that does not exist.
@@ -151,7 +152,7 @@ func (s *Service) changeSite(c *rest.Call, raw []byte, d *decode.Decoder, patch 
 	return &rest.Response{Body: x.Result}, nil
 }
 
-// run makes the change and the certificate steps around it. Each is a command of its own, and only
+// run makes the change and the certificate steps before it. Each is a command of its own, and only
 // the change has the Idempotency-Key: the others read the state to find out what remains to be done.
 func (x *siteChange) run(raw []byte) error {
 	s, c := x.s, x.c
@@ -159,7 +160,7 @@ func (x *siteChange) run(raw []byte) error {
 	if err != nil {
 		return err
 	}
-	_, x.Managed = st.Certificate(x.Result.Tenant, x.Host)
+	_, x.Managed = st.RenewalSpec(x.Result.Tenant, x.Host)
 	o, err := x.replay(st, raw)
 	if err == nil && o == nil {
 		o, err = x.write(st, raw)
@@ -188,13 +189,14 @@ func (x *siteChange) run(raw []byte) error {
 	} else {
 		x.plan.Describe()
 		x.Result.Previous = s.deps.Secrets.WithUsers(x.Result.Previous, before, x.planned, x.Host, fleetstate.Documents(x.planned))
+		if o != nil {
+			x.describeRenewals(x.newRenewalReport(before, cmp.Or(o.After, st), x.plans()))
+		}
 	}
 	x.describeUsers(st)
 	if row, ok := st.Certificate(x.Result.Tenant, x.Host); ok && site.IsAutomatic(x.Result.Spec) && certificates.MayUse(c, st, row) {
 		x.Result.Certificate = new(certificates.CertificateJSON(st, row))
 	}
-	x.release()
-	c.Replayed = replayed
 	return nil
 }
 
@@ -229,8 +231,8 @@ func (x *siteChange) write(st *fsm.State, raw []byte) (*pipeline.Outcome, error)
 		kind = review.Deletion
 	}
 	x.planHandover(st)
-	plan := x.plan // a translation may replace it
-	o, err := x.submit(raw, kind, plan.OrderedSecrets(), func() error { return x.orderCertificate(plan) })
+	x.ordered = x.plan // a translation may replace the latter
+	o, err := x.submit(raw, kind, x.plans, func() error { return x.orderCertificate(x.ordered) })
 	if err == nil && !c.Replayed { // a concurrent attempt has stored other passwords
 		recordCredentials()
 	}
@@ -257,6 +259,9 @@ func (x *siteChange) prepare(st *fsm.State) (err error) {
 	if x.plan.IsEmpty() {
 		return errNoSite
 	}
+	if err := x.checkOrdered(st); err != nil {
+		return err
+	}
 	x.bundle.Change.AddsSites = x.plan.AddsSite()
 	return x.admit(x.plan.Objects(), x.plan.Delete)
 }
@@ -266,19 +271,6 @@ func (x *siteChange) checkTakeover() error {
 		return x.plan.CheckTakeover(slices.Concat(t.Warnings, t.Notices))
 	}
 	return nil
-}
-
-// release stops renewing an unused certificate. The change has succeeded, so a failure is a notice.
-func (x *siteChange) release() {
-	if x.keepCertificate {
-		return
-	}
-	err := x.ReleaseCertificate(x.c.Ctx, x.tenant)
-	if failure, ok := errors.AsType[*site.ReleaseError](err); ok {
-		x.Result.Notices = append(x.Result.Notices, wire.FieldError{Path: "tls", Detail: fmt.Sprintf(
-			"certificate %s may still be renewed (%s); once no site needs it, run: %s",
-			strings.Join(failure.Names, ", "), problem.From(err).Detail, failure.DeleteCommand())})
-	}
 }
 
 // problem returns the problem for a failed change. It lists the certificate steps that have already

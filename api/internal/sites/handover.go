@@ -50,6 +50,9 @@ func (x *siteChange) orderCertificate(plan *site.Plan) error {
 					"keep that secret, or use force, which makes clients fail until the certificate is issued", host, planned.source.Name)}
 		}
 	}
+	if err := x.orderAgain(plan); err != nil {
+		return err
+	}
 	if err := plan.OrderCertificate(x.c.Ctx, h); err != nil {
 		return err
 	}

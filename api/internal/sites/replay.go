@@ -48,7 +48,7 @@ func (w *siteWrite) specIn(x written, host string) *wire.SiteSpec {
 		return nil
 	}
 	documents := fleetstate.Documents(x.revision)
-	_, managed := x.state.Certificate(w.bundle.Tenant, host)
+	_, managed := x.state.RenewalSpec(w.bundle.Tenant, host)
 	spec := site.Read(host, documents, managed)
 	if name := site.UsersSecret(host, w.bundle.Fleet, documents); spec != nil && name != "" {
 		users, _ := w.s.deps.Secrets.UsersIn(x.secrets(name), w.bundle.Fleet) // nobody can sign in with an unreadable secret

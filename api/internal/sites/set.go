@@ -129,21 +129,21 @@ func (x *siteSet) run(raw []byte) error {
 		return err
 	}
 	x.result.FleetCreated = o.Result.GetCreated()
-	if x.result.Change, _, err = x.changed(o); err != nil {
+	var stored *fsm.State
+	if x.result.Change, stored, err = x.changed(o); err != nil {
 		return err
 	}
 	if c.Replayed {
 		x.describeReplay(o.Result)
 		return nil
 	}
-	x.describe()
+	x.describe(x.newRenewalReport(st, cmp.Or(o.After, stored), x.plans()))
 	if !o.DryRun {
 		after := x.writtenBy(o.Result, x.result.Change.Revision)
 		for i, outcome := range x.result.Sites {
 			x.result.Sites[i].Version = after.version(outcome.Host)
 		}
 	}
-	c.Replayed = false
 	return nil
 }
 
@@ -157,7 +157,6 @@ func (x *siteSet) write(st *fsm.State, raw []byte) (*pipeline.Outcome, error) {
 		return nil, err
 	}
 	var records []func()
-	var ordered []string
 	err := x.forEachSite(func(y *siteChange) error {
 		if err := y.plan.CheckReferences(c.Ctx, y.tenant); err != nil {
 			return err
@@ -165,14 +164,13 @@ func (x *siteSet) write(st *fsm.State, raw []byte) (*pipeline.Outcome, error) {
 		record, err := y.addCredentials(st)
 		records = append(records, record)
 		y.planHandover(st)
-		ordered = append(ordered, y.plan.OrderedSecrets()...)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	x.needs = neededSecrets(x.plan)
-	o, err := x.submit(raw, review.Edit, ordered, x.orderCertificates)
+	o, err := x.submit(raw, review.Edit, x.plans, x.orderCertificates)
 	if err != nil {
 		return nil, err
 	}

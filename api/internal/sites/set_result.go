@@ -16,8 +16,8 @@ import (
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
-// describe releases the unused certificates, and completes the result.
-func (x *siteSet) describe() {
+// describe completes the result.
+func (x *siteSet) describe(renewals renewalReport) {
 	out := &x.result
 	x.plan.Describe(out.Change)
 	out.Unlisted = x.plan.Unlisted
@@ -30,7 +30,7 @@ func (x *siteSet) describe() {
 	}
 	for _, m := range x.plan.Members {
 		y := x.changes[m.Host]
-		y.release()
+		y.describeRenewals(renewals)
 		o := y.outcome()
 		if o.Op == wire.OpAdded || o.Op == wire.OpUpdated {
 			out.Unchanged--
@@ -109,9 +109,9 @@ func (x *siteSet) problem(err error) error {
 // siteStates returns what a tenant knows about the sites of a revision, which may be nil.
 func (s *Service) siteStates(st *fsm.State, tenant string, rev *fsm.Revision) func(host string) site.State {
 	return func(host string) site.State {
-		certificate, managed := st.Certificate(tenant, host)
+		spec, managed := st.RenewalSpec(tenant, host)
 		users := s.deps.Secrets.WithUsers(&wire.SiteSpec{}, st, rev, host, fleetstate.Documents(rev)).BasicAuthUser
-		return site.State{Managed: managed, Issuer: certificate.GetSpec().GetIssuer(), Users: users}
+		return site.State{Managed: managed, Issuer: spec.GetIssuer(), Users: users}
 	}
 }
 

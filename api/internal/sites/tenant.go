@@ -70,27 +70,6 @@ func (t siteTenant) Issuers(context.Context) (all []wire.Issuer, err error) {
 	return all, nil
 }
 
-func (t siteTenant) FleetUsingSecret(ctx context.Context, name string) (string, error) {
-	st, err := t.s.node.ConfirmedState(ctx) // it must include the site's change
-	if err != nil {
-		return "", err
-	}
-	for f := range st.Fleets(t.c.Param("tenant"), "") {
-		if !t.c.HasRole(f.GetName()) {
-			continue
-		}
-		rev, _ := st.Revision(f.GetTenant(), f.GetName(), 0)
-		for _, url := range rev.Types() {
-			for res := range rev.Resources(url) {
-				if fsm.Refers(res, fsmpb.Reference_SECRET, name) {
-					return f.GetName(), nil
-				}
-			}
-		}
-	}
-	return "", t.authorize() // a fleet's operator may not learn whether the other fleets use it
-}
-
 func (t siteTenant) PutIssuer(_ context.Context, name string, in wire.IssuerPut) error {
 	d := rest.DecodeBody(nil, nil)
 	spec := t.s.deps.Certificates.DecodeIssuer(d, &in)
@@ -122,16 +101,11 @@ func (t siteTenant) PutCertificate(ctx context.Context, name string, in wire.Man
 	if err != nil {
 		return err
 	}
-	command := &fsmpb.PutCertificate{Tenant: t.c.Param("tenant"), Name: name, Spec: spec, KeepFleets: len(in.Fleets) == 0}
+	command := &fsmpb.PutCertificate{Tenant: t.c.Param("tenant"), Name: name, Spec: spec, KeepFleets: len(in.Fleets) == 0, ForSite: true}
 	if _, err := t.s.deps.Certificates.PrepareSecret(t.c, st, command); err != nil {
 		return err
 	}
 	return t.send(&fsmpb.Command{Op: &fsmpb.Command_PutCertificate{PutCertificate: command}})
-}
-
-func (t siteTenant) ReleaseCertificate(_ context.Context, name, fleet string) error {
-	command := &fsmpb.DeleteCertificate{Tenant: t.c.Param("tenant"), Name: name, ReleasedBy: fleet}
-	return t.send(&fsmpb.Command{Op: &fsmpb.Command_DeleteCertificate{DeleteCertificate: command}})
 }
 
 func (t siteTenant) send(command *fsmpb.Command) error {

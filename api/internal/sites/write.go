@@ -24,7 +24,7 @@ type siteWrite struct {
 	c      *rest.Call
 	tenant siteTenant
 	dryRun bool
-	// keepCertificate leaves the last step to the client, which can wait for the rollout first.
+	// keepCertificate keeps renewing the certificates that the write takes from their sites.
 	keepCertificate bool
 	// bundle holds the change set. Planning rewrites it.
 	bundle *changes.Bundle
@@ -80,9 +80,22 @@ func (w *siteWrite) admit(objects []json.RawMessage, deleted []string) error {
 	return cmp.Or(w.c.Ctx.Err(), d.Err())
 }
 
-// submit submits the bundle. ordered names the secrets that order provides; it runs only if there are any.
-func (w *siteWrite) submit(raw []byte, kind review.Kind, ordered []string, order func() error) (*pipeline.Outcome, error) {
+// submit submits the bundle. plans returns the current plans, which a translation may replace. order
+// provides their ordered secrets, and runs only if there are any.
+func (w *siteWrite) submit(raw []byte, kind review.Kind, plans func() []*site.Plan, order func() error) (*pipeline.Outcome, error) {
 	in := pipeline.Submission{Command: w.bundle.Batch(w.c.PermittedFleets()), Change: w.bundle.Change, Raw: raw, Kind: kind, DryRun: w.dryRun}
+	prepare := in.Change.Prepare
+	in.Change.Prepare = func(st *fsm.State) error {
+		if err := prepare(st); err != nil {
+			return err
+		}
+		w.markCertificates(in.Command.GetBatch(), plans())
+		return nil
+	}
+	var ordered []string
+	for _, plan := range plans() {
+		ordered = append(ordered, plan.OrderedSecrets()...)
+	}
 	if len(ordered) > 0 {
 		with := in.Change.Request.With
 		credentials := with.Secrets

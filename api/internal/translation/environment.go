@@ -98,19 +98,19 @@ func (e *environment) KeyedSecret(name string) *gateway.KeyedSecret {
 }
 
 func (e *environment) ChallengeNames(secret string) []string {
-	certificate, ok := e.st.Certificate(e.tenant, secret)
+	spec, ok := e.st.RenewalSpec(e.tenant, secret) // a released certificate needs its route to resume
 	if !ok {
 		return nil
 	}
 	if fleets := e.st.CertificateFleets(e.tenant, secret); len(fleets) > 0 && !slices.Contains(fleets, e.fleet) {
 		return nil // do not reveal the names of another fleet's certificate
 	}
-	issuer, ok := e.st.Issuer(e.tenant, certificate.GetSpec().GetIssuer())
+	issuer, ok := e.st.Issuer(e.tenant, spec.GetIssuer())
 	usesHTTP := issuer.GetSpec().GetDns() == nil && issuer.GetSpec().GetLocal() == nil
 	if !ok || !usesHTTP {
 		return nil
 	}
-	return slices.Clone(certificate.GetSpec().GetNames())
+	return slices.Clone(spec.GetNames())
 }
 
 func (e *environment) CertificateNames(secret string) []string {

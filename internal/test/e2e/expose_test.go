@@ -40,6 +40,7 @@ func TestExpose(t *testing.T) {
 	t.Cleanup(pebble.Kill)
 	c := startCluster(t, 3, "", "--secrets-key-file", secretsKey(t), "--acme-directories", pebble.Directory)
 	c.ecpctl(0, "", "issuers", "put", "pebble", "--directory-ca", pebble.CA, "--accept-terms")
+	c.createFleetWithShortBake("edge")
 	first, second := startSiteBackend(t), startSiteBackend(t)
 	expose := func(host string, flags ...string) string {
 		t.Helper()
@@ -118,10 +119,22 @@ func TestExpose(t *testing.T) {
 	c.ecpctl(0, "", "certificates", "put", "own.example.com", "--issuer", "pebble", wait)
 	wantIssuer("own.example.com", "Pebble")
 	c.ecpctl(0, "", "expose", "own.example.com", "--delete", wait)
+	c.ecpctl(0, "", "certificates", "delete", "own.example.com") // it was put by hand
 	c.ecpctl(0, "", "issuers", "delete", "untrusted")
 
+	// A certificate is released once the deletion of its site is stable.
+	awaitRelease := func(name string) {
+		t.Helper()
+		testkit.Eventually(t, name+" is no longer renewed", func() error {
+			if out := c.ecpctl(0, "", "certificates", "list", "-o", "json"); strings.Contains(out, name) {
+				return errors.New(out)
+			}
+			return nil
+		})
+	}
 	secret := c.ecpctl(0, "", "secrets", "history", "blog.example.com")
 	c.ecpctl(0, "", "expose", "blog.example.com", "--delete", wait)
+	awaitRelease("blog.example.com")
 	expose("blog.example.com", wait)
 	testkit.Eventually(t, "the next renewal is scheduled", func() error {
 		if out := c.ecpctl(0, "", "certificates", "list", "-o", "json"); strings.Count(out, `"renews"`) != 3 {
@@ -136,9 +149,7 @@ func TestExpose(t *testing.T) {
 	for _, host := range []string{long, "blog.example.com", "shop.example.com"} {
 		c.ecpctl(0, "", "expose", host, "--delete", wait)
 	}
-	if out := c.ecpctl(0, "", "certificates", "list", "-o", "json"); strings.Contains(out, "example.com") {
-		t.Errorf("certificates are still renewed:\n%s", out)
-	}
+	awaitRelease("example.com")
 }
 
 // wantStatusLine sends a request as it is written, until the response has a status.

@@ -3,7 +3,6 @@ package site
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"time"
 
@@ -82,27 +81,6 @@ func (e *exposure) awaitCertificate(ctx context.Context, name string) (*wire.Man
 		e.Say("certificate %s is valid until %s, and is renewed automatically", name, cli.FormatTime(cli.TimeOrZero(x.Status.Expires)))
 	}
 	return x, err
-}
-
-// releaseCertificate stops renewing a certificate that the site no longer uses. The node could do
-// that too, but it must follow the rollout, which may restore the site.
-func (e *exposure) releaseCertificate(ctx context.Context) error {
-	if isPortSite(e.Host) {
-		return nil
-	}
-	err := e.ReleaseCertificate(ctx, tenant{e.c})
-	e.sayActions()
-	failure, failed := errors.AsType[*site.ReleaseError](err)
-	if !failed {
-		return err
-	}
-	if client.CodeOf(err) == wire.CodeForbidden {
-		notice := stillRenewed(failure)
-		e.Result.Notices = append(e.Result.Notices, notice)
-		e.Advise([]wire.FieldError{notice})
-		return nil
-	}
-	return cli.WithHint(err, "The site's certificate may still be renewed. Run the command again, or: "+failure.DeleteCommand())
 }
 
 // certificateWait returns how long a command may still wait for one certificate.

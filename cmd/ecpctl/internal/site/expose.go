@@ -155,8 +155,6 @@ type exposure struct {
 	started time.Time
 
 	status *wire.FleetStatus
-	// said is the number of actions that have been printed.
-	said int
 }
 
 func (e *exposure) run(ctx context.Context) error {
@@ -179,8 +177,8 @@ func (e *exposure) run(ctx context.Context) error {
 			return cli.WithHint(err, e.rolloutHint(err))
 		}
 	}
-	if err := e.releaseCertificate(ctx); err != nil || e.DryRun || done.Spec == nil {
-		return err
+	if e.DryRun || done.Spec == nil {
+		return nil
 	}
 	e.sayRoutes()
 	if e.f.namesAccessLog {
@@ -195,8 +193,7 @@ func (e *exposure) run(ctx context.Context) error {
 func (e *exposure) send(ctx context.Context) (err error) {
 	options := wire.SiteChangeOptions{Message: e.f.Message, ExpectRevision: e.f.Expect, Strategy: e.f.StrategyOverride()}
 	query := client.SiteOptions{
-		ChangeOptions:   client.ChangeOptions{DryRun: e.DryRun, Content: e.DryRun, Force: e.Force, Create: true},
-		KeepCertificate: true, // see releaseCertificate
+		ChangeOptions: client.ChangeOptions{DryRun: e.DryRun, Content: e.DryRun, Force: e.Force, Create: true},
 	}
 	query.ExpectVersion = e.f.expectVersion
 	query.OmitGenerated = e.DryRun && e.WantsTable() // a table only counts them
@@ -229,7 +226,7 @@ func (e *exposure) repeat(ctx context.Context) (*wire.Changed, error) {
 	patch := *e.Patch
 	patch.ExpectRevision = nil
 	options := client.ChangeOptions{DryRun: true, Force: e.Force, Probe: wire.ProbeOff}
-	again, err := e.c.PatchSite(ctx, e.Fleet, e.Host, patch, client.SiteOptions{ChangeOptions: options, KeepCertificate: true})
+	again, err := e.c.PatchSite(ctx, e.Fleet, e.Host, patch, client.SiteOptions{ChangeOptions: options})
 	if err != nil {
 		return nil, err
 	}
@@ -268,15 +265,14 @@ func (e *exposure) shownSettings() []string {
 	return diffSettings(sitefile.Settings(done.Previous), sitefile.Settings(done.Spec))
 }
 
-// sayActions prints the actions and notices that have not been printed yet.
+// sayActions prints the actions and notices.
 func (e *exposure) sayActions() {
 	for _, n := range e.Result.Notices {
 		e.Advise([]wire.FieldError{{Code: n.Code, Detail: n.Detail}}) // it skips repeated ones
 	}
-	for _, action := range e.Result.Actions[e.said:] {
+	for _, action := range e.Result.Actions {
 		e.Say("%s", cli.Clean(action))
 	}
-	e.said = len(e.Result.Actions)
 }
 
 // printSite prints the documents that expose would write to an empty fleet.

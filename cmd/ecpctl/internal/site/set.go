@@ -82,8 +82,7 @@ func (r *setRun) discover(ctx context.Context) {
 func (r *setRun) send(ctx context.Context, set wire.SiteSet, o client.ChangeOptions) (*wire.SitesChanged, error) {
 	o.Create = true
 	o.Force = o.Force || r.f.Force
-	keep := r.f.FollowsRollout() // releaseCertificates runs after the rollout, which may restore a site
-	options := client.SiteSetOptions{SiteOptions: client.SiteOptions{ChangeOptions: o, KeepCertificate: keep}, Prune: r.f.prune}
+	options := client.SiteSetOptions{SiteOptions: client.SiteOptions{ChangeOptions: o}, Prune: r.f.prune}
 	request := r.c.PutSites
 	if r.f.diff {
 		request = r.c.DiffSites
@@ -174,21 +173,17 @@ func (r *setRun) write(ctx context.Context) error {
 		r.noteLeftovers(ctx, err)
 		return err
 	}
-	if err := r.releaseCertificates(ctx); err != nil || !r.f.Wait.On {
-		return err
+	if !r.f.Wait.On {
+		return nil
 	}
 	return r.awaitCertificates(ctx)
 }
 
-// noteLeftovers names the passwords and certificates that outlast a failed rollout.
+// noteLeftovers names the passwords that outlast a failed rollout.
 func (r *setRun) noteLeftovers(ctx context.Context, cause error) {
-	restored := change.RolledBackTo(cause)
-	if restored == 0 {
-		r.noteKeptCertificates(r.unusedCertificates())
-		return
+	if restored := change.RolledBackTo(cause); restored > 0 {
+		change.ReportLeftovers(context.WithoutCancel(ctx), r.Env, r.c, r.f.Fleet, restored)
 	}
-	change.ReportLeftovers(context.WithoutCancel(ctx), r.Env, r.c, r.f.Fleet, restored)
-	r.noteKeptCertificates(r.newCertificates())
 }
 
 // preflight fails if --strict or --fail-on-notice forbids the write, or if it would print passwords into a log.

@@ -2,8 +2,6 @@ package site
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -25,63 +23,6 @@ func certificatesOnlyIn(host string, spec, other *wire.SiteSpec) []string {
 		return append([]string{host}, spec.Alias...)
 	}
 	return slices.DeleteFunc(slices.Clone(spec.Alias), func(alias string) bool { return slices.Contains(other.Alias, alias) })
-}
-
-// unusedCertificates returns the certificates that the change has taken from their sites.
-func (r *setRun) unusedCertificates() (names []string) {
-	for _, o := range r.result.Sites {
-		names = append(names, certificatesOnlyIn(o.Host, o.Previous, o.Spec)...)
-	}
-	return names
-}
-
-// noteKeptCertificates names certificates that were not released. Another run may not find them, because
-// their sites no longer differ.
-func (r *setRun) noteKeptCertificates(names []string) {
-	if names != nil {
-		r.Note("these certificates may still be renewed: %s; once no site needs one: ecpctl certificates delete NAME", cli.NameSome(names))
-	}
-}
-
-// releaseCertificates stops renewing the certificates that the sites no longer use.
-func (r *setRun) releaseCertificates(ctx context.Context) error {
-	var actions []string
-	var notices []wire.FieldError
-	defer func() {
-		r.sayLines(actions)
-		r.advise(notices)
-	}()
-	for i := range r.result.Sites {
-		o := &r.result.Sites[i]
-		if len(certificatesOnlyIn(o.Host, o.Previous, o.Spec)) == 0 {
-			continue
-		}
-		c := site.Change{Host: o.Host, Fleet: r.f.Fleet, Result: wire.SiteChanged{Previous: o.Previous, Spec: o.Spec}}
-		if o.Spec != nil {
-			c.Patch = &wire.SitePatch{SiteSpec: *o.Spec}
-		}
-		err := c.ReleaseCertificate(ctx, tenant{r.c})
-		actions = append(actions, c.Result.Actions...)
-		o.Actions = append(o.Actions, c.Result.Actions...)
-		o.CertificateDeleted = c.Result.CertificateDeleted
-		failure, failed := errors.AsType[*site.ReleaseError](err)
-		if failed && client.CodeOf(err) == wire.CodeForbidden {
-			notice := stillRenewed(failure)
-			notices = append(notices, notice)
-			o.Notices = append(o.Notices, notice)
-		} else if err != nil {
-			r.noteKeptCertificates(r.unusedCertificates())
-			return err
-		}
-	}
-	return nil
-}
-
-// stillRenewed is the notice for a caller who may change a site, but not its certificates. The change has
-// succeeded, and repeating it would not help.
-func stillRenewed(failure *site.ReleaseError) wire.FieldError {
-	return wire.FieldError{Detail: fmt.Sprintf("the certificate for %s is still renewed, because stopping that needs the operator role "+
-		"for the whole tenant; ask such an operator to run: %s", cli.NameSome(failure.Names), failure.DeleteCommand())}
 }
 
 // newCertificates returns the certificates that the change has given to sites.

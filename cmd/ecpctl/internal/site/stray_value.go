@@ -177,5 +177,8 @@ func serviceExists(ctx context.Context, env *cli.Env, c *client.Client, fleet, n
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusNotFound { // the fleet may be new too
 		return false, nil
 	}
-	return err == nil, unless(wire.CodeInvalidName, err)
+	if client.CodeOf(err) == wire.CodeInvalidName {
+		return false, nil
+	}
+	return err == nil, err
 }
