@@ -7,7 +7,9 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 // apiRequest is a request that a table of tests sends.
@@ -98,6 +100,34 @@ func TestReplayEqualsFirstResponse(t *testing.T) {
 				t.Error("the repeated request has changed something")
 			}
 		})
+	}
+}
+
+// These writes find their object first, because its fleet decides whether the caller may change it.
+func TestReplayOutlivesTheObjectOfAFleet(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withSecret, withEnrolment).withBindings()
+	root := []string{"Authorization", mint(t, "root", "", "admin")}
+	ann := mint(t, "ann", "default", "admin", func(c *api.Claims) { c.Fleet = "edge" })
+	r.join(decoded[wire.JoinTokenCreated](r.put(joinTokenPath+"k?create=true", "", root...), 201).Token, "a")
+	r.put(bindingPath+"bob", `{"subject":"bob","role":"viewer","tenant":"default","fleet":"edge"}`, root...).is(201)
+	connect(t, r.ledger, "default", "edge", "p", "10.0.0.1:1", 1)
+	gone := &fsmpb.ProxyReport_Disconnected_{Disconnected: &fsmpb.ProxyReport_Disconnected{}}
+	report(t, r.ledger, 2, &fsmpb.ProxyReport{Tenant: "default", Id: "p", Stream: 1, Report: gone})
+
+	paths := []string{agentsPath + "/a/drain", agentsPath + "/a", bindingPath + "bob", proxiesPath + "/p"}
+	remove := func(path, key string) *reply {
+		return r.delete(path, "Authorization", ann, wire.HeaderIdempotencyKey, key)
+	}
+	first := map[string][]byte{}
+	for _, path := range paths {
+		first[path] = remove(path, path).is(200).raw
+	}
+	for _, path := range paths {
+		if again := remove(path, path); !bytes.Equal(again.raw, first[path]) {
+			t.Errorf("%s: the first response is\n%sand the second is\n%s", path, first[path], again.raw)
+		}
+		remove(path, "new").is(404)
 	}
 }
 

@@ -198,7 +198,7 @@ func (s *Service) deleteBinding(c *rest.Call) (*rest.Response, error) {
 		return nil, err
 	}
 	if _, err := getBinding(c, st); err != nil {
-		return nil, err
+		return s.node.ReplayOrRefuse(c, nil, err, rest.DeletedBody)
 	}
 	return s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteBinding{DeleteBinding: &fsmpb.DeleteBinding{Name: c.Param("binding")}}})
 }

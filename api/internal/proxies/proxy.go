@@ -65,7 +65,7 @@ func (s *Service) deleteProxy(c *rest.Call) (*rest.Response, error) {
 			return nil, err
 		}
 		if _, err := proxyOf(c, st); err != nil {
-			return nil, err
+			return s.node.ReplayOrRefuse(c, nil, err, rest.DeletedBody)
 		}
 	}
 	return s.node.Delete(c, &fsmpb.Command{Op: &fsmpb.Command_DeleteProxy{

@@ -43,16 +43,25 @@ func (n *Node) RecordKey(c *Call, raw []byte) (*fsmpb.Result, error) {
 // ReplayOr returns the original result of a repeated request, which need not be valid for the
 // current state. For a new request it returns refusal.
 func (c *Call) ReplayOr(st *fsm.State, key *fsmpb.IdempotencyKey, refusal error) (*fsmpb.Result, error) {
-	probe := &fsmpb.Command{
-		By: c.Principal.Shown(), Idempotency: key,
-		Op: &fsmpb.Command_ChangeFleet{ChangeFleet: &fsmpb.ChangeFleet{Tenant: c.Param("tenant")}},
+	r := c.probeKey(st, c.Param("tenant"), key)
+	// The results of some of a tenant's commands, such as those for agents, are stored without the tenant.
+	if outside := c.probeKey(st, "", key); outside.GetReplayed() {
+		r = outside
 	}
-	_, results, _ := st.Apply(st.Index()+1, &fsmpb.Entry{Stamp: st.Stamp(), Commands: []*fsmpb.Command{probe}})
-	r := results[0]
 	if r.GetReplayed() {
 		c.Index, c.Replayed = r.GetIndex(), true
 	} else if fsm.Code(r.GetCode()) != fsm.CodeIdempotencyMismatch {
 		return nil, refusal
 	}
 	return r, fsm.ResultError(r)
+}
+
+// probeKey simulates a harmless command with a key. Apply returns the stored result, if there is one.
+func (c *Call) probeKey(st *fsm.State, tenant string, key *fsmpb.IdempotencyKey) *fsmpb.Result {
+	probe := &fsmpb.Command{
+		By: c.Principal.Shown(), Idempotency: key,
+		Op: &fsmpb.Command_ChangeFleet{ChangeFleet: &fsmpb.ChangeFleet{Tenant: tenant}},
+	}
+	_, results, _ := st.Apply(st.Index()+1, &fsmpb.Entry{Stamp: st.Stamp(), Commands: []*fsmpb.Command{probe}})
+	return results[0]
 }
