@@ -10,6 +10,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 const (
@@ -197,6 +198,18 @@ func TestNewSitesNeedNoForce(t *testing.T) {
 	r.putSites("", set(1)).is(200)
 	r.putSites("?dry_run=true", set(150)).is(200)
 	r.putSites("", set(150)).is(200)
+
+	// Near the quota, only the size of the sites counts. A tenant may have half of the budget.
+	size := r.ledger.state().UsedBy("default").Content
+	r = newSitesRig(t)
+	setBudget := func(bytes uint64) {
+		r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_SetBudget{SetBudget: &fsmpb.SetBudget{Bytes: bytes}}})
+	}
+	r.putSites("", set(1)).is(200)
+	setBudget(2*size + size/10)
+	r.putSites("?dry_run=true", set(150)).is(200)
+	setBudget(size)
+	r.putSites("", set(150)).refused(wire.CodeQuotaExceeded)
 
 	// The other guards still apply to a set that grows.
 	r = newSitesRig(t)

@@ -8,6 +8,9 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
+// unlimitedBudget is a state budget that no simulation reaches.
+const unlimitedBudget = 1 << 50
+
 // excuseGrowth keeps new sites and the output of a newer translator from causing would_grow. It forces
 // a translated command that passes all other guards, if it adds sites, or would pass that one if the
 // fleet had been retranslated before. The command applies only to the revision in st.
@@ -21,10 +24,12 @@ func (ch *ChangeRequest) excuseGrowth(c *rest.Call, st *fsm.State) error {
 	if to.Force || !hasDrift && !ch.AddsSites {
 		return nil
 	}
+	// The padding below must not count towards the quota. The write itself still does.
+	unlimited := &fsmpb.Command_SetBudget{SetBudget: &fsmpb.SetBudget{Bytes: unlimitedBudget}}
 	simulate := func(before *fsm.State, change *fsmpb.ChangeFleet) (*fsm.State, error) {
 		change.Tenant, change.Fleet = to.Tenant, to.Fleet
 		change.Translated = true
-		after, _, err := c.Simulate(before, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}})
+		after, _, err := c.Simulate(before, &fsmpb.Command{Op: unlimited}, &fsmpb.Command{Op: &fsmpb.Command_ChangeFleet{ChangeFleet: change}})
 		return after, err
 	}
 	change := &fsmpb.ChangeFleet{Upsert: to.Upsert, Delete: to.Delete}
