@@ -187,7 +187,7 @@ func (t *transition) putCertificate(c *fsmpb.PutCertificate) (*fsmpb.Result, *Er
 		}
 	}
 	same := exists && !restricted && sameBytes(old.Spec, spec)
-	forSite := t.isForSite(c, old, same)
+	forSite := t.isForSite(c, old)
 	// Ordering a site's certificate again changes its index, which voids a release that is on its way.
 	if same && !c.Renew && !old.ForSite {
 		return unchanged(), nil

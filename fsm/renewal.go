@@ -42,12 +42,12 @@ func (s *State) RenewalSpec(tenant, name string) (*fsmpb.CertificateSpec, bool) 
 }
 
 // isForSite returns the origin of a certificate after a put. A site never takes over one that was
-// ordered by hand, whereas any put by hand takes over a site's, unless it only asks for a renewal.
-func (t *transition) isForSite(c *fsmpb.PutCertificate, old *fsmpb.ManagedCertificate, sameSpec bool) bool {
+// ordered by hand, whereas a put by hand takes over a site's.
+func (t *transition) isForSite(c *fsmpb.PutCertificate, old *fsmpb.ManagedCertificate) bool {
 	if old == nil {
 		return c.ForSite && t.level >= LevelSiteVersions
 	}
-	return old.ForSite && (c.ForSite || c.Renew && sameSpec)
+	return c.ForSite && old.ForSite
 }
 
 // markKept records whether certificates of sites stay renewed when they are out of service. That is part

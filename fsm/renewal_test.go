@@ -86,7 +86,7 @@ func TestRenewalFollowsService(t *testing.T) {
 	type commands = []*fsmpb.Command
 	use, drop, pass := serveSecret("edge", "shop"), serveSecret("edge", "other"), (*fsmpb.Command)(nil)
 	byHand, stop := putCertificate("default", "shop", "ca", "shop.example"), deleteCertificate("default", "shop")
-	renewNow, release := proto.CloneOf(byHand), proto.CloneOf(stop)
+	renewNow, release := orderForSite(), proto.CloneOf(stop)
 	renewNow.GetPutCertificate().Renew = true
 	release.GetDeleteCertificate().ReleasedBy = "edge"
 	keep, stopKeeping := batch(drop), batch(use)

@@ -53,13 +53,8 @@ func (r *Revision) Secrets() map[string]bool {
 
 // addSecrets adds the names of the secrets to which a resource, which may be nil, refers.
 func (r *storedResource) addSecrets(names map[string]bool) {
-	if r == nil || !r.mayRefer(fsmpb.Reference_SECRET) {
-		return
-	}
-	for _, ref := range r.whole().References {
-		if ref.Kind == fsmpb.Reference_SECRET {
-			names[ref.Name] = true
-		}
+	for _, name := range secretsOf(r) {
+		names[name] = true
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/apitest"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
 const (
@@ -158,4 +160,107 @@ func TestRevertRenewsNoUploadedCertificate(t *testing.T) {
 		t.Errorf("the response is %+v", got)
 	}
 	r.wantRenewed()
+}
+
+func TestCertificateStillFollowsItsSite(t *testing.T) {
+	t.Parallel()
+	for name, edit := range map[string]func(*rig){
+		"moved to another issuer": func(r *rig) {
+			r.putLocal("home", "example.com").is(201)
+			r.put(renewedCertificate, `{"names":["`+renewedHost+`"],"issuer":"home"}`).is(200)
+		},
+		"renewed after its secret got other fleets": func(r *rig) {
+			secret, _ := r.ledger.state().Secret("default", renewedHost)
+			r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_PutSecret{PutSecret: &fsmpb.PutSecret{
+				Tenant: "default", Name: renewedHost, Sealed: secret.Sealed, KeyId: secret.KeyId, Hash: secret.Hash,
+				Info: secret.Info, Fleets: []string{"edge", "inner"},
+			}}})
+			r.post(renewedCertificate+"/renew", "").is(200)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := withRenewedSite(t)
+			edit(r)
+			r.wantRenewed(renewedHost)
+			r.unexpose("a")
+			r.wantRenewed()
+		})
+	}
+}
+
+func TestCertificateIsFoundBeforeItsRenewalResumes(t *testing.T) {
+	t.Parallel()
+	r := withRenewedSite(t)
+	deletion := r.unexpose("a")
+	r.wantRenewed()
+	r.get(renewedCertificate).refused(wire.CodeCertificateNotFound)
+	r.revert(deletion, "").is(201)
+	got := decoded[wire.ManagedCertificate](r.get(renewedCertificate), 200)
+	if !got.FollowsSite || got.Issuer != "default" || got.Status.State != wire.CertificateOrdering {
+		t.Errorf("the certificate is %+v", got)
+	}
+}
+
+func TestFleetsOperatorRecreatesAnAutomaticSite(t *testing.T) {
+	t.Parallel()
+	admin := withRenewedSite(t)
+	r := newRigOn(t, newNode(admin.ledger), withSecret, withEnvoy, withSealer)
+	of := func(fleet string) string {
+		return mint(t, "operator", "default", "operator", func(c *api.Claims) { c.Fleet = fleet })
+	}
+	r.send(http.MethodDelete, renewedSite, "", "Authorization", of("edge")).is(200)
+	admin.wantRenewed()
+	elsewhere := "/api/v1/tenants/default/fleets/inner/sites/" + renewedHost + "?create=true"
+	r.send(http.MethodPatch, elsewhere, secureSite, "Authorization", of("inner")).refused(wire.CodeForbidden, "tls")
+	got := decoded[wire.SiteChanged](r.send(http.MethodPatch, renewedSite, secureSite, "Authorization", of("edge")), 200)
+	if got.Certificate == nil {
+		t.Errorf("the response is %+v", got)
+	}
+	admin.wantRenewed(renewedHost)
+}
+
+func TestUndoWarnsOfARenewalThatCannotResume(t *testing.T) {
+	t.Parallel()
+	for path, body := range map[string]string{revertPath: `{"revision":3}`, fleetPath + "/rollback": `{"to":2}`} {
+		r := withRenewedSite(t)
+		r.unexpose("a")
+		r.wantRenewed()
+		r.putLocal("home", "example.com").is(201)
+		r.delete(issuersPath + "/default").is(200)
+		for _, dry := range []bool{true, false} {
+			var got wire.Changed
+			r.post(fmt.Sprint(path, "?dry_run=", dry), body).into(&got)
+			contains(t, got.Notices, "no longer renewed", "ecpctl certificates put "+renewedHost, "--issuer home")
+		}
+	}
+}
+
+func TestRenewalsAcrossAnUpgrade(t *testing.T) {
+	t.Parallel()
+	const older = "b.example.com"
+	r := newRigOn(t, newNode(newLedgerAt(fsm.FloorLevel)), withEnvoy, withSealer, withDirectory).withFleet()
+	r.expose("b", secureSite)
+	r.expose("a", secureSite)
+
+	// An earlier release deleted a site in these two steps.
+	deletion := r.unexpose("a")
+	r.delete(renewedCertificate + "?released_by=edge").is(200)
+	contains(t, decoded[wire.Changed](r.revert(deletion, ""), 201).Notices, "no longer renewed")
+
+	r.ledger.apply(&fsmpb.Command{Op: &fsmpb.Command_RaiseLevel{RaiseLevel: &fsmpb.RaiseLevel{Level: fsm.LevelSiteVersions}}})
+	r.wantRenewed(renewedHost, older)
+	contains(t, decoded[wire.SiteChanged](r.delete(fleetPath+"/sites/"+older), 200).Actions, "ecpctl certificates delete "+older)
+	r.wantRenewed(renewedHost, older)
+}
+
+func TestReplayShowsAnAutomaticSiteAfterItsRelease(t *testing.T) {
+	t.Parallel()
+	r := withRenewedSite(t)
+	r.delete(renewedSite, "Idempotency-Key", "removal").is(200)
+	r.wantRenewed()
+	got := decoded[wire.SiteChanged](r.delete(renewedSite, "Idempotency-Key", "removal"), 200)
+	if got.Previous == nil || got.Previous.TLS.Mode != wire.TLSAuto {
+		t.Errorf("the deleted site was %+v", got.Previous)
+	}
 }

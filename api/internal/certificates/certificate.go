@@ -91,7 +91,7 @@ func certificateOf(c *rest.Call, st *fsm.State) (*fsmpb.ManagedCertificate, erro
 	if _, err := rest.TenantOf(c, st); err != nil {
 		return nil, err
 	}
-	row, ok := st.Certificate(c.Param("tenant"), c.Param("certificate"))
+	row, ok := Renewed(st, c.Param("tenant"), c.Param("certificate"))
 	if !ok || !MayUse(c, st, row) {
 		return nil, problem.New(wire.CodeCertificateNotFound, "tenant %q has no managed certificate %q", c.Param("tenant"), c.Param("certificate"))
 	}
@@ -131,6 +131,7 @@ func (s *Service) putCertificate(c *rest.Call) (*rest.Response, error) {
 		spec.Fleets = st.CertificateFleets(tenant, name) // a placeholder secret needs them too
 	}
 	command := &fsmpb.PutCertificate{Tenant: tenant, Name: name, Spec: spec, KeepFleets: keepFleets}
+	command.ForSite = keepFleets && movesSiteCertificate(st, command)
 	first, err := c.Recall(st, raw)
 	if err != nil {
 		return nil, err
@@ -142,6 +143,14 @@ func (s *Service) putCertificate(c *rest.Call) (*rest.Response, error) {
 		}
 	}
 	return s.writeCertificate(c, raw, command, prepared)
+}
+
+// movesSiteCertificate reports whether a put changes the issuer or profile of a site's certificate, but not
+// its names. A site has no other way to change those, so the certificate remains the site's.
+func movesSiteCertificate(st *fsm.State, put *fsmpb.PutCertificate) bool {
+	old, _ := st.Certificate(put.Tenant, put.Name)
+	moves := old.GetSpec().GetIssuer() != put.Spec.Issuer || old.GetSpec().GetProfile() != put.Spec.Profile
+	return old.GetForSite() && moves && slices.Equal(old.Spec.Names, put.Spec.Names)
 }
 
 // replayOrRefuse is [rest.Node.ReplayOrRefuse] for the write of a certificate.
@@ -371,7 +380,7 @@ func (s *Service) renewCertificate(c *rest.Call) (*rest.Response, error) {
 	spec := proto.CloneOf(row.GetSpec())
 	spec.Fleets = st.CertificateFleets(row.GetTenant(), row.GetName())
 	return s.writeCertificate(c, nil, &fsmpb.PutCertificate{
-		Tenant: row.GetTenant(), Name: row.GetName(), Spec: spec, Renew: true, KeepFleets: true,
+		Tenant: row.GetTenant(), Name: row.GetName(), Spec: spec, Renew: true, KeepFleets: true, ForSite: row.GetForSite(),
 	}, PreparedSecret{})
 }
 

@@ -40,6 +40,27 @@ func awaitsProxies(st *fsm.State, x *fsmpb.ManagedCertificate) bool {
 	return len(serving) == 0 || slices.ContainsFunc(serving, fleetstate.IsRollingOut)
 }
 
+// Released returns a released certificate as it will be once its renewal has resumed, if that is possible.
+func Released(st *fsm.State, tenant, name string) (*fsmpb.ManagedCertificate, bool) {
+	if !st.CanResume(tenant, name) {
+		return nil, false
+	}
+	secret, _ := st.Secret(tenant, name)
+	return &fsmpb.ManagedCertificate{
+		Tenant: tenant, Name: name, Index: secret.StoppedRenewal.Index, At: secret.At, By: fsm.ByCertificates,
+		Spec: st.ReleasedSpec(tenant, name), ForSite: true,
+	}, true
+}
+
+// Renewed returns a managed certificate, or one whose renewal the leader is about to resume. A client
+// that has just put it into service again must find it.
+func Renewed(st *fsm.State, tenant, name string) (*fsmpb.ManagedCertificate, bool) {
+	if row, ok := Released(st, tenant, name); ok && st.SecretsInService(tenant, []string{name})[name] {
+		return row, true
+	}
+	return st.Certificate(tenant, name)
+}
+
 // renewalIssuer returns the issuer to suggest for a certificate. Its former settings may be nil.
 func renewalIssuer(st *fsm.State, tenant, host string, former *fsmpb.CertificateSpec) string {
 	if _, exists := st.Issuer(tenant, former.GetIssuer()); exists && CheckLocalCertificate(st, tenant, former) == nil {

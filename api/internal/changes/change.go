@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/org/envoy-control-plane/api/internal/certificates"
 	"github.com/org/envoy-control-plane/api/internal/fleets"
 	"github.com/org/envoy-control-plane/api/internal/pipeline"
 	"github.com/org/envoy-control-plane/api/internal/problem"
@@ -200,30 +201,43 @@ func (s *Service) change(c *rest.Call, in pipeline.Submission) (*rest.Response, 
 	if !dry {
 		after := s.node.State()
 		body := s.WriteResponse(c, after, in.Change, o)
-		body.RestoredCertificates = resumedCertificates(c, in.Kind, before, after, body.Revision)
+		describeRenewals(c, in.Kind, before, after, body)
 		return &rest.Response{Status: rest.WriteStatus(changeResult(o.Result)), Body: body}, nil
 	}
 	body, err := s.DryRunResponse(c, c.Param("fleet"), in.Change, o, content)
 	if err != nil {
 		return nil, err
 	}
-	body.RestoredCertificates = resumedCertificates(c, in.Kind, o.Before, o.After, 0)
+	describeRenewals(c, in.Kind, o.Before, o.After, body)
 	return &rest.Response{Body: body}, nil
 }
 
-// resumedCertificates returns the released certificates that a rollback or a revert puts into service
-// again with a revision, which is the newest for 0. The leader resumes their renewal.
-func resumedCertificates(c *rest.Call, kind review.Kind, before, after *fsm.State, revision uint64) []string {
+// describeRenewals reports the certificates that a rollback or a revert puts into service again: those whose
+// renewal the leader resumes, and with a notice those that would expire.
+func describeRenewals(c *rest.Call, kind review.Kind, before, after *fsm.State, body *wire.Changed) {
+	isUndo := kind == review.Rollback || kind == review.Revert
+	if !isUndo || c.Replayed {
+		return
+	}
 	tenant, fleet := c.Param("tenant"), c.Param("fleet")
 	from, _ := before.Revision(tenant, fleet, 0)
-	to, _ := after.Revision(tenant, fleet, revision)
-	if kind != review.Rollback && kind != review.Revert || c.Replayed {
-		return nil
+	to, _ := after.Revision(tenant, fleet, body.Revision)
+	if body.DryRun {
+		to, _ = after.Revision(tenant, fleet, 0)
 	}
-	return slices.DeleteFunc(fsm.AddedSecrets(from, to), func(name string) bool {
-		secret, _ := before.Secret(tenant, name)
-		return !before.CanResume(tenant, name) || !fsm.Serves(secret, fleet)
-	})
+	for _, name := range fsm.AddedSecrets(from, to) {
+		if secret, _ := before.Secret(tenant, name); !fsm.Serves(secret, fleet) {
+			continue
+		}
+		if before.CanResume(tenant, name) {
+			body.RestoredCertificates = append(body.RestoredCertificates, name)
+		}
+		served := &wire.Site{Host: name, Certificate: &wire.SiteCertificate{Secret: name}}
+		if command := certificates.RenewCommand(before, tenant, served); command != "" {
+			detail := fmt.Sprintf("certificate %s is no longer renewed; to renew it again, run: %s", name, command)
+			body.Notices = append(body.Notices, wire.FieldError{Detail: detail})
+		}
+	}
 }
 
 // WriteResponse returns the response to a command that creates a revision. after is the state with it, and ch

@@ -194,10 +194,18 @@ func (x *siteChange) run(raw []byte) error {
 		}
 	}
 	x.describeUsers(st)
-	if row, ok := st.Certificate(x.Result.Tenant, x.Host); ok && site.IsAutomatic(x.Result.Spec) && certificates.MayUse(c, st, row) {
+	x.describeCertificate(st)
+	return nil
+}
+
+// describeCertificate adds the managed certificate of an automatic site to the result.
+func (x *siteChange) describeCertificate(st *fsm.State) {
+	if !site.IsAutomatic(x.Result.Spec) {
+		return
+	}
+	if row, ok := certificates.Renewed(st, x.Result.Tenant, x.Host); ok && certificates.MayUse(x.c, st, row) {
 		x.Result.Certificate = new(certificates.CertificateJSON(st, row))
 	}
-	return nil
 }
 
 // describeUsers adds the names of the site's users to its new spec. st includes the change, unless

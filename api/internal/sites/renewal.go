@@ -135,7 +135,7 @@ func (x *siteChange) fateOf(row *fsmpb.ManagedCertificate, r renewalReport) (fat
 	case user != "":
 		return "is still renewed, because another fleet uses it", false
 	case !row.ForSite:
-		return "is still renewed, because it was ordered by hand or by an earlier release; to stop that, run: " +
+		return "is still renewed, because it was ordered by hand or below feature level 43; to stop that, run: " +
 			"ecpctl certificates delete " + wire.ShellWord(row.Name), false
 	case x.DryRun:
 		return "would no longer be renewed", false

@@ -51,9 +51,14 @@ func (t siteTenant) Secret(_ context.Context, name string) (*wire.Secret, error)
 	return nil, nil
 }
 
+// Certificate includes a released one for a caller who may not order it again. The leader resumes it.
 func (t siteTenant) Certificate(_ context.Context, name string) (*wire.ManagedCertificate, error) {
 	st, tenant := t.state()
-	if x, ok := st.Certificate(tenant, name); ok && certificates.MayUse(t.c, st, x) {
+	x, ok := st.Certificate(tenant, name)
+	if !ok && !t.c.HasRole("") {
+		x, ok = certificates.Released(st, tenant, name)
+	}
+	if ok && certificates.MayUse(t.c, st, x) {
 		return new(certificates.CertificateJSON(st, x)), nil
 	}
 	return nil, nil
