@@ -138,7 +138,7 @@ func shapes() map[string]any {
 		"Site": wire.Site{}, "Sites": wire.Sites{}, "SiteBackend": wire.SiteBackend{}, "SiteBackendTraffic": wire.SiteBackendTraffic{},
 		"StreamRoute": wire.StreamRoute{}, "StreamRoutes": wire.StreamRoutes{}, "StreamTraffic": wire.StreamTraffic{},
 		"SiteCertificate": wire.SiteCertificate{}, "SiteReadiness": wire.SiteReadiness{},
-		"SiteTraffic":     wire.SiteTraffic{}, "SiteRule": wire.SiteRule{}, "SiteInterval": wire.SiteInterval{}, "SiteHistoryEntry": wire.SiteHistoryEntry{}, "RouteMetrics": wire.RouteMetrics{},
+		"SiteTraffic": wire.SiteTraffic{}, "SiteRule": wire.SiteRule{}, "SiteInterval": wire.SiteInterval{}, "SiteHistoryEntry": wire.SiteHistoryEntry{}, "RouteMetrics": wire.RouteMetrics{},
 
 		"JoinToken": wire.JoinToken{}, "JoinTokenList": wire.List[wire.JoinToken]{}, "JoinTokenPut": wire.JoinTokenPut{},
 		"JoinTokenCreated": wire.JoinTokenCreated{}, "Agent": wire.Agent{}, "AgentList": partialList[wire.Agent]{}, "Crash": wire.Crash{},
