@@ -10,7 +10,7 @@ const (
 	pastSecretColumns  = "n kind expires key_id version fleets at until by certificates.fingerprint"
 	certificateColumns = "name names issuer profile fleets status.state status.expires status.renews status.detail at by " +
 		"status.reason status.retries"
-	issuerColumns      = "name directory email local.domains local.expires dns at by"
+	issuerColumns = "name directory email local.domains local.expires dns at by"
 )
 
 // pastSecretExpiry returns the earliest expiry date of a version's certificates, or "" if it has none.
