@@ -119,7 +119,7 @@ func TestExpose(t *testing.T) {
 	c.ecpctl(0, "", "certificates", "put", "own.example.com", "--issuer", "pebble", wait)
 	wantIssuer("own.example.com", "Pebble")
 	c.ecpctl(0, "", "expose", "own.example.com", "--delete", wait)
-	c.ecpctl(0, "", "certificates", "delete", "own.example.com") // it was put by hand
+	c.ecpctl(0, "", "certificates", "delete", "own.example.com") // works before and after its release
 	c.ecpctl(0, "", "issuers", "delete", "untrusted")
 
 	// A certificate is released once the deletion of its site is stable.
