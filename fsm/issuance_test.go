@@ -115,7 +115,7 @@ func TestIssuanceNeedsNoRoom(t *testing.T) {
 	m, _ := withCertificate(t)
 	m.ok(setBudget(1))
 	m.ok(archive(&fsmpb.ArchiveSettings{Enabled: true, MaxOutboxBytes: 1}))
-	if m.ok(issuance(m)); kinds(m.events) != "secret_put;" {
+	if m.ok(issuance(m)); kinds(m.events) != "secret_put;certificate_issued;" {
 		t.Errorf("events %s", kinds(m.events))
 	}
 }
