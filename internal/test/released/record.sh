@@ -387,6 +387,8 @@ if [ "$level" -ge 22 ]; then # The deletion leaves a stopped renewal in the secr
   ordered() { api GET /api/v1/tenants/default/secrets/gone.example.com >"$work/ordered"; }
   within 60 "the certificate has its placeholder" ordered
   ecpctl expose gone.example.com --fleet reverted --delete
+  released() { ! api GET /api/v1/tenants/default/certificates/gone.example.com >"$work/released" 2>&1; }
+  within 60 "the renewal has stopped" released
   ecpctl revert 2 --fleet reverted
 fi
 if [ "$level" -ge 23 ]; then
