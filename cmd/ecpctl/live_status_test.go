@@ -24,17 +24,6 @@ func shopWithProxy(t *testing.T) pipeline {
 	return p
 }
 
-// runAdvice runs the command that follows some words in an output.
-func (p pipeline) runAdvice(output, words string) {
-	p.t.Helper()
-	_, rest, found := strings.Cut(output, words+" ecpctl ")
-	if !found {
-		p.t.Fatalf("no command follows %q in:\n%s", words, output)
-	}
-	line, _, _ := strings.Cut(rest, "\n")
-	p.run("", line).exits(cli.ExitDone)
-}
-
 func TestWaitFailsOnlyForItsOwnMissingSecret(t *testing.T) {
 	t.Parallel()
 	const (
