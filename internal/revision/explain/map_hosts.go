@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
@@ -71,6 +72,9 @@ func (m *mapper) addListener(l *revision.Listener) {
 		return
 	}
 	for _, source := range m.reader.Entrances(l) {
+		if m.isForOtherSites(source) {
+			continue
+		}
 		in := m.describeChain(source, source.Chains[0])
 		for _, chain := range source.Chains[1:] {
 			in.merge(m.describeChain(source, chain))
@@ -80,6 +84,26 @@ func (m *mapper) addListener(l *revision.Listener) {
 		}
 		m.addEntrance(in)
 	}
+}
+
+// isForOtherSites reports whether the clients of the queried site cannot reach a generated entrance.
+// Each HTTPS site has one of its own, and describing it decodes its filter chains.
+func (m *mapper) isForOtherSites(e *revision.Entrance) bool {
+	isHostname := m.query.Host != "" && !strings.HasPrefix(m.query.Host, ":")
+	return isHostname && e.Listener.Generated && e.ChainFor(m.query.Host) == nil
+}
+
+// isOtherSite reports, without decoding a generated host, whether the query leaves it out.
+func (m *mapper) isOtherSite(host revision.Host) bool {
+	if m.query.Host == "" || !host.Generated {
+		return false
+	}
+	for domain := range host.Domains() {
+		if host.Site(string(domain)) == m.query.Host {
+			return false
+		}
+	}
+	return true
 }
 
 func (m *mapper) addListenerWithoutChains(l *listenerv3.Listener) {
@@ -265,9 +289,11 @@ func (m *mapper) addTable(in *entrance, table *revision.Table) {
 			return
 		}
 		found = true
-		if host.Resource != "" {
+		switch {
+		case m.isOtherSite(host):
+		case host.Resource != "":
 			m.addVirtualHost(onDemand, config, host)
-		} else {
+		default:
 			m.addVirtualHost(in, config, host)
 		}
 	}
