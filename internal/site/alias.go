@@ -149,7 +149,7 @@ func (p *Plan) checkIsNoAlias() error {
 // of two listeners with the same hostname is served.
 func (p *Plan) checkAliasNames() error {
 	for _, alias := range p.addedAliases() {
-		other := site{alias, p.before.Lookup}
+		other := site{host: alias, Lookup: p.before.Lookup}
 		switch owner := p.aliasOwner(alias); {
 		case alias == p.change.Host:
 			return invalid("alias", "%s is the site's own name", alias)
@@ -377,5 +377,5 @@ func (p *Plan) siteWithAlias(alias string) (s site, found bool) {
 		return p.after, true
 	}
 	owner := p.aliasOwner(alias)
-	return site{owner, p.after.Lookup}, owner != ""
+	return site{host: owner, Lookup: p.after.Lookup}, owner != ""
 }

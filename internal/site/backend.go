@@ -31,11 +31,12 @@ func (s site) backends() []objectRef {
 	if route == nil || s.hasSuspendedTargets() {
 		return nil
 	}
+	rules := slices.Clone(route.Spec.Rules)
 	if x := s.split(); x != nil {
-		route.Spec.Rules[x.rule].BackendRefs = []objectRef{x.main}
+		rules[x.rule].BackendRefs = []objectRef{x.main}
 	}
 	var main, all []objectRef
-	for _, r := range route.Spec.Rules {
+	for _, r := range rules {
 		for _, ref := range r.BackendRefs {
 			if ref.Namespace == route.Metadata.Namespace {
 				ref.Namespace = ""

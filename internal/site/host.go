@@ -67,7 +67,7 @@ func (l Lookup) hostOf(set *document) string {
 		candidates = append(candidates, listener.Hostname)
 	}
 	for _, host := range candidates {
-		s := site{host, l}
+		s := site{host: host, Lookup: l}
 		if !s.owns(set) || s.id("ListenerSet") != set.id() {
 			continue
 		}

@@ -168,7 +168,7 @@ func TestAliasFollowsTheMainName(t *testing.T) {
 		last.patch("a.test", `{}`, "alias")
 		last.hasDocuments(without)
 	}
-	if got := (site{"a.test", first.lookup}).ownSecrets(); !slices.Equal(got, []string{"a.test", "*.b.test", "www.a.test"}) {
+	if got := (site{host: "a.test", Lookup: first.lookup}).ownSecrets(); !slices.Equal(got, []string{"a.test", "*.b.test", "www.a.test"}) {
 		t.Errorf("the names with a certificate of their own are %q", got)
 	}
 	for id, scheme := range map[string]string{routeID: httpsListener, redirectID: httpListener} {

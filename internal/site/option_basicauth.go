@@ -79,7 +79,7 @@ const usersSecret = "basic-auth"
 // UsersSecret returns the secret with the users of a site in a fleet, or "" if it has no basic
 // authentication or an edit has chosen another secret.
 func UsersSecret(host, fleet string, documents Lookup) string {
-	s := site{host, documents}
+	s := site{host: host, Lookup: documents}
 	name := s.secretName(usersSecret, fleet)
 	if get[string](s.decode(s.id(security)), "spec", "basicAuth", "users", "name") != name {
 		return ""

@@ -35,7 +35,7 @@ func oidcOption() option {
 
 // Issuer returns the OIDC issuer of a site, or "". It looks up only the site's SecurityPolicy.
 func Issuer(host string, documents Lookup) string {
-	s := site{host, documents}
+	s := site{host: host, Lookup: documents}
 	return get[string](s.decode(s.id(security)), "spec", "oidc", "provider", "issuer")
 }
 

@@ -12,7 +12,7 @@ import (
 // InForce returns the documents without those policies of a site that others replace, so that [Read]
 // omits the options that have no effect. applied has the IDs of the policies on the site's routes.
 func InForce(host string, documents Lookup, applied []string) Lookup {
-	s := site{host, documents}
+	s := site{host: host, Lookup: documents}
 	return func(id string) []byte {
 		kind, _, _ := splitID(id)
 		replaces := func(other string) bool {

@@ -15,7 +15,7 @@ import (
 // routes checks the backend of each prefix. "!" marks those that skip the login.
 func (f *fleet) routes(want string) {
 	f.t.Helper()
-	s := site{"a.test", func(id string) []byte { return f.stored[id] }}
+	s := site{host: "a.test", Lookup: func(id string) []byte { return f.stored[id] }}
 	var got []string
 	for _, r := range s.rules() {
 		targets, service := s.targetsOf(r.BackendRefs[0], r.BackendRefs[0].Name)

@@ -89,8 +89,8 @@ func (c *Change) Plan(stored map[string][]byte) (*Plan, error) {
 // newPlan returns a plan that changes nothing yet.
 func (c *Change) newPlan(stored *collection) *Plan {
 	p := &Plan{change: c, patch: c.Patch, stored: stored, edits: map[string][]byte{}, overwritten: map[string][]byte{}}
-	p.before = site{c.Host, stored.overlay(p.overwritten)}
-	p.after = site{c.Host, stored.overlay(p.edits)}
+	p.before = site{host: c.Host, Lookup: stored.overlay(p.overwritten)}
+	p.after = site{host: c.Host, Lookup: stored.overlay(p.edits)}
 	p.isNew = p.before.listenerSet() == nil
 	return p
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"net"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -51,7 +52,23 @@ func (f *fleet) try(body string, force bool, reset ...string) error {
 	}
 	p.Describe()
 	f.result = c.Result
+	f.checkReading()
 	return nil
+}
+
+// checkReading checks that reading the site modifies none of the documents that its steps share.
+func (f *fleet) checkReading() {
+	f.t.Helper()
+	documents := Lookup(func(id string) []byte { return f.stored[id] })
+	s := readOnlySite("a.test", documents)
+	if spec := s.read(false); spec != nil {
+		new(exporter).warnOfEdits(s, spec, "edge")
+	}
+	for id, d := range s.decoded {
+		if d != nil && !reflect.DeepEqual(d.Spec, documents.find(id).Spec) {
+			f.t.Errorf("reading the site has modified %s: %+v", id, d.Spec)
+		}
+	}
 }
 
 func (f *fleet) patch(body string, reset ...string) {

@@ -68,7 +68,7 @@ func (p *Plan) gatewayOnlyServesPortSites() bool {
 		return false
 	}
 	port := g.httpPort()
-	owner := site{":" + strconv.Itoa(int(port)), p.before.Lookup}
+	owner := site{host: ":" + strconv.Itoa(int(port)), Lookup: p.before.Lookup}
 	if owner.listenerSet() == nil {
 		return false
 	}

@@ -238,7 +238,7 @@ func (s site) servesPort(to destination) bool {
 
 // siteFor returns the most specific site for a hostname. If there is none, the result has no documents.
 func (p *Plan) siteFor(host string) site {
-	s := site{host, p.after.Lookup}
+	s := site{host: host, Lookup: p.after.Lookup}
 	for s.listenerSet() == nil {
 		if owner, found := p.siteWithAlias(s.host); found {
 			return owner

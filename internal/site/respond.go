@@ -288,7 +288,7 @@ func (p *Plan) redirectLoop(path string) (chain []string) {
 			return nil
 		}
 		if to.host != "" {
-			s = site{to.host, p.after.Lookup}
+			s = site{host: to.host, Lookup: p.after.Lookup}
 			if owner, isAlias := p.siteWithAlias(to.host); isAlias {
 				s = owner
 			}

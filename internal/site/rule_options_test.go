@@ -12,7 +12,9 @@ import (
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
-func (f *fleet) site() site { return site{"a.test", func(id string) []byte { return f.stored[id] }} }
+func (f *fleet) site() site {
+	return site{host: "a.test", Lookup: func(id string) []byte { return f.stored[id] }}
+}
 
 // serves checks the rule that gets the requests for a path, like [fleet.has].
 func (f *fleet) serves(path string, texts ...string) {

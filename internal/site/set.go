@@ -208,7 +208,7 @@ func (p *SetPlan) newMember(host string, entry *wire.SiteEntry, index int) *Memb
 // findDifference gives a member the patch that its entry needs.
 func (p *SetPlan) findDifference(m *Member) error {
 	in := p.set.Sites
-	d := newDifference(site{m.Host, p.documents.lookup}, m.Entry, m.previous)
+	d := newDifference(site{host: m.Host, Lookup: p.documents.lookup}, m.Entry, m.previous)
 	patch, err := d.patch(p.set.State(m.Host))
 	if err != nil {
 		return err
@@ -254,7 +254,7 @@ func (p *SetPlan) checkRepeatable(m *Member) error {
 	if m.previous == nil || m.Patch == nil || !m.differs {
 		return nil
 	}
-	s := site{m.Host, p.documents.lookup}
+	s := site{host: m.Host, Lookup: p.documents.lookup}
 	now := Read(m.Host, s.Lookup, m.Managed)
 	now.BasicAuthUser = m.Entry.BasicAuthUser // they are not in the documents
 	again := *m.Change
@@ -288,7 +288,7 @@ func (p *SetPlan) writeShared() error {
 	var firstSites []string
 	seen := map[string]bool{}
 	for _, entry := range p.set.Sites.Sites {
-		s := site{entry.Host, p.documents.lookup}
+		s := site{host: entry.Host, Lookup: p.documents.lookup}
 		labels[s.label()] = true
 		if set := s.listenerSet(); set != nil && !seen[set.gateway()] {
 			seen[set.gateway()] = true

@@ -15,8 +15,9 @@ func Export(fleet string, ids iter.Seq[string], documents Lookup, only Only, sta
 	e := &exporter{set: wire.SiteSet{Only: only, Sites: []wire.SiteEntry{}}}
 	var specs []*wire.SiteSpec
 	for _, host := range only.hosts(Hosts(ids, documents)) {
-		s, known := site{host, documents}, state(host)
-		spec := Read(host, documents, known.Managed)
+		s := readOnlySite(host, documents)
+		known := state(host)
+		spec := s.read(known.Managed)
 		spec.BasicAuthUser = known.Users
 		if IsAutomatic(spec) {
 			spec.TLS.Issuer = known.Issuer

@@ -239,7 +239,7 @@ func (m *Member) checkDroppedPorts() error {
 			continue
 		}
 		for _, host := range append(m.wildcardSites(), ":"+strconv.Itoa(int(port.old))) {
-			heir := site{host, m.Plan.after.Lookup}.listenerSet()
+			heir := site{host: host, Lookup: m.Plan.after.Lookup}.listenerSet()
 			if heir != nil && heir.listensOn(port.old) {
 				return refuse(wire.CodeWouldOpen, "", "on port %d, the site would lose its access control, because the site %s would "+
 					"serve it; restore the port, or if you mean it, add: %s: %d", port.old, host, port.key, port.now)

@@ -21,7 +21,10 @@ const (
 // Read returns the settings of a site, or nil if the fleet's documents do not have it. managed says
 // whether the tenant has a managed certificate that is named after the host.
 func Read(host string, documents Lookup, managed bool) *wire.SiteSpec {
-	s := site{host, documents}
+	return readOnlySite(host, documents).read(managed)
+}
+
+func (s site) read(managed bool) *wire.SiteSpec {
 	if s.listenerSet() == nil {
 		return nil
 	}
@@ -43,7 +46,7 @@ func Read(host string, documents Lookup, managed bool) *wire.SiteSpec {
 
 // URL returns the URL at which proxies serve a site, or "" if it has none.
 func URL(host string, documents Lookup) string {
-	s := site{host, documents}
+	s := site{host: host, Lookup: documents}
 	l := cmp.Or(s.listener(httpsListener), s.listener(httpListener))
 	if l == nil {
 		return ""
@@ -63,6 +66,27 @@ type site struct {
 	// host is in lower case and ASCII, and may start with "*.". It may also be :PORT.
 	host string
 	Lookup
+
+	// decoded has the results of find by ID. It is nil if the documents can change, as in a plan.
+	decoded map[string]*document
+}
+
+// readOnlySite returns a site that decodes each of its documents only once.
+func readOnlySite(host string, documents Lookup) site {
+	return site{host: host, Lookup: documents, decoded: map[string]*document{}}
+}
+
+// find is like [Lookup.find]. Callers must not modify the result.
+func (s site) find(id string) *document {
+	d, isKnown := s.decoded[id]
+	if isKnown {
+		return d
+	}
+	d = s.Lookup.find(id)
+	if s.decoded != nil {
+		s.decoded[id] = d
+	}
+	return d
 }
 
 // name returns the name of the site's documents, with a suffix. Names cannot contain "*".

@@ -27,7 +27,7 @@ func (s site) secret() (name string, ambiguous bool) {
 
 // IsPlain reports whether a site exists, and serves only HTTP. It looks up only the site's ListenerSet.
 func IsPlain(host string, documents Lookup) bool {
-	set := site{host, documents}.listenerSet()
+	set := site{host: host, Lookup: documents}.listenerSet()
 	return set != nil && !slices.ContainsFunc(set.Spec.Listeners, isRenamedHTTPS)
 }
 

@@ -25,7 +25,7 @@ func PartsOf(host, fleet string, documents Lookup) (parts Parts) {
 	if Read(host, recording, false) == nil {
 		return parts
 	}
-	s := site{host, documents}
+	s := site{host: host, Lookup: documents}
 	for _, id := range slices.Sorted(maps.Keys(read)) {
 		if s.own(id) != nil {
 			parts.Documents = append(parts.Documents, id)
