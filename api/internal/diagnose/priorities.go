@@ -41,13 +41,13 @@ func (t *tenantCheckup) checkPriorities(ctx context.Context) {
 		for cluster := range revision.Resources(fsm.TypeCluster) {
 			notes = append(notes, preferenceNotes(advisor, cluster)...)
 			service := nearest.ServiceOf(cluster)
-			if service == "" || hasHealthCheck(cluster) {
+			if service == "" {
 				continue
 			}
 			if _, known := hasStandby[service]; !known {
 				hasStandby[service] = hasSeveralPriorities(t.endpointsOf(service))
 			}
-			if hasStandby[service] {
+			if hasStandby[service] && !hasHealthCheck(cluster) {
 				cause := fmt.Sprintf("service %q has several priorities, but the site has no health check, "+
 					"so requests may not fail over to the standby; add --health-check", service)
 				notes = append(notes, clusterNote{diagnosis.StandbyUnchecked, cluster.Name, service, cause})
@@ -60,6 +60,9 @@ func (t *tenantCheckup) checkPriorities(ctx context.Context) {
 }
 
 func preferenceNotes(advisor *nearest.Advisor, cluster *fsmpb.Resource) []clusterNote {
+	if _, hasPreference := nearest.Of(cluster); !hasPreference {
+		return nil
+	}
 	service := nearest.ServiceOf(cluster)
 	if reason := advisor.WhyIneffective(cluster); reason != "" {
 		cause := "the preference for the nearest endpoints has no effect: " + reason
