@@ -119,7 +119,7 @@ type List struct {
 	specs    sync.Map // specKey to *wire.SiteSpec
 	parts    sync.Map // host to site.Parts
 	order    atomic.Pointer[recentOrder]
-	backends sync.Map // cluster name to wire.SiteBackend
+	backends sync.Map // cluster name to *cachedBackend
 
 	findAliases sync.Once
 	aliases     map[string]string
@@ -127,34 +127,6 @@ type List struct {
 	comparing   sync.Mutex
 	comparisons *comparisons // shared by all lists
 	revertible  map[uint64]bool
-}
-
-// Backends is like [explain.Backends], but decodes a cluster only once, unless it has read endpoints or
-// secrets, which change without a revision.
-func (l *List) Backends(ctx context.Context, fleet explain.Fleet) func(cluster string) wire.SiteBackend {
-	var live bool
-	watched, current := fleet, map[string]wire.SiteBackend{}
-	watched.Endpoints = func(service string) []byte { live = true; return fleet.Endpoints(service) }
-	watched.HasSecret = func(name string) bool { live = true; return fleet.HasSecret(name) }
-	describe := explain.Backends(ctx, watched)
-	return func(cluster string) wire.SiteBackend {
-		cached, _ := l.backends.Load(cluster)
-		b, ok := cached.(wire.SiteBackend)
-		if !ok {
-			b, ok = current[cluster]
-		}
-		if ok {
-			return b
-		}
-		live = false
-		// Without endpoints, the decoder may have been stopped.
-		if b = describe(cluster); live || len(b.Endpoints) == 0 {
-			current[cluster] = b
-		} else {
-			l.backends.Store(cluster, b)
-		}
-		return b
-	}
 }
 
 type specKey struct {
