@@ -88,12 +88,43 @@ func BenchmarkSiteList(b *testing.B) {
 					}
 				}
 			}
-			median := func(all []time.Duration) float64 {
-				return slices.Sorted(slices.Values(all))[len(all)/2].Seconds() * 1000
-			}
-			b.ReportMetric(median(times[0]), "ms/10-sites")
-			b.ReportMetric(median(times[1]), "ms/1000-sites")
-			b.ReportMetric(median(times[1])/median(times[0]), "ratio")
+			b.ReportMetric(medianMillis(times[0]), "ms/10-sites")
+			b.ReportMetric(medianMillis(times[1]), "ms/1000-sites")
+			b.ReportMetric(medianMillis(times[1])/medianMillis(times[0]), "ratio")
 		})
 	}
+}
+
+// BenchmarkSiteReads compares each read among 4,000 sites with the same read among 400. Only the
+// export and the status need every site.
+func BenchmarkSiteReads(b *testing.B) {
+	handlers := []http.Handler{serverWithSites(b, newLedger(), 400).Handler(), serverWithSites(b, newLedger(), 4000).Handler()}
+	for _, read := range []struct{ name, path string }{
+		{"site", siteSetPath + "/site-7.test"},
+		{"route map of a site", fleetPath + "/routes?host=site-7.test"},
+		{"search by backend", siteListPath + "?backend=site-7.test"},
+		{"export", siteSetPath},
+		{"status", problemsPath},
+	} {
+		b.Run(read.name, func(b *testing.B) {
+			var times [2][]time.Duration
+			for b.Loop() {
+				for i, handler := range handlers {
+					w := httptest.NewRecorder()
+					began := time.Now()
+					handler.ServeHTTP(w, httptest.NewRequestWithContext(b.Context(), http.MethodGet, "http://localhost"+read.path, nil))
+					times[i] = append(times[i], time.Since(began))
+					if w.Code != http.StatusOK {
+						b.Fatal(w.Body)
+					}
+				}
+			}
+			b.ReportMetric(medianMillis(times[1]), "ms/4000-sites")
+			b.ReportMetric(medianMillis(times[1])/medianMillis(times[0]), "ratio")
+		})
+	}
+}
+
+func medianMillis(all []time.Duration) float64 {
+	return slices.Sorted(slices.Values(all))[len(all)/2].Seconds() * 1000
 }
