@@ -17,11 +17,15 @@ func TestMapOfOneSiteIsPartOfTheWhole(t *testing.T) {
 	rows := 0
 	for seed := range short.Seeds(t, 40) {
 		fleet := translate(t, validator, newGenerator(seed).documents(80, 443, 5432)...)
-		whole := mapLines(t, fleet, MapQuery{Limit: 1000})
+		// A page groups its rows by listener, so another site's problem can change their order.
+		rowsOf := func(host string) []string {
+			return slices.Sorted(slices.Values(mapLines(t, fleet, MapQuery{Host: host, Limit: 1000})))
+		}
+		whole := rowsOf("")
 		for _, host := range []string{"shop.test", "a.shop.test", "*.shop.test", "*.test", "*", "shop.example", "other.test"} {
 			isOther := func(line string) bool { return !slices.Contains(hostnamesOf(line), host) }
 			want := slices.DeleteFunc(slices.Clone(whole), isOther)
-			checkLines(t, mapLines(t, fleet, MapQuery{Host: host, Limit: 1000}), want...)
+			checkLines(t, rowsOf(host), want...)
 			rows += len(want)
 		}
 	}
