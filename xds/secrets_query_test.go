@@ -15,7 +15,7 @@ func TestSecretsQueryCountsOnlyAcceptedVersions(t *testing.T) {
 		f.replace(listenerWithSecrets(t, "tls", "other"))
 		put := func(material string) (version string) {
 			f.secret("tls", material)
-			secret, _ := f.state.Secret("default", "tls")
+			secret, _ := f.current().Secret("default", "tls")
 			return secret.Version
 		}
 		want := func(counts string, versions ...string) {
