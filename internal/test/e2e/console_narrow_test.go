@@ -14,8 +14,10 @@ import (
 )
 
 // lostContent lists what a narrow window hides: cells, the labels of cells, clamped text, and whatever
-// needs sideways scrolling. Text in a summary may be clamped, because it opens.
+// needs sideways scrolling. Text in a summary may be clamped, because it opens. Each call unfolds the
+// tables, because a chart and its table can arrive after the rest of a page.
 const lostContent = `(() => {
+	for (const fold of document.querySelectorAll("main details:has(table)")) fold.open = true;
 	const lost = [];
 	const width = document.documentElement.clientWidth;
 	if (document.documentElement.scrollWidth > width) lost.push("the page is " + document.documentElement.scrollWidth + " pixels wide");
@@ -91,7 +93,9 @@ func TestConsoleAt320Pixels(t *testing.T) {
 		p.does("open "+page, fmt.Sprintf(`location.hash = %q, ""`, "#/default/"+page))
 		p.shows("main", ".")
 		p.sees(text)
-		p.does("unfold "+page, `document.querySelectorAll("main details:has(table)").forEach((d) => d.open = true), ""`)
+		if page == "sites/edge/"+host {
+			p.sees("Show as table")
+		}
 		p.does("show all of "+page, lostContent)
 	}
 
