@@ -62,6 +62,8 @@ type zones struct {
 	backends map[string]*zoneBackend
 	ports    map[string]int
 	aborted  atomic.Int32
+	// regionIsLost is set while both zones in eu are down.
+	regionIsLost bool
 }
 
 func zoneNames() []string { return []string{"eu-1", "eu-2", "us-1"} }
@@ -111,13 +113,40 @@ func (z *zones) send(method, from, host, path string) (int, string, error) {
 	return do(req)
 }
 
+// get returns the zone that serves a request to a proxy.
+func (z *zones) get(from, host string) (string, error) {
+	status, body, err := z.send(http.MethodGet, from, host, "/")
+	switch {
+	case err != nil:
+		return "", fmt.Errorf("a GET of %s in %s failed: %w", host, from, err)
+	case status == http.StatusServiceUnavailable && body == errAllEjected.Error():
+		return "", fmt.Errorf("a GET of %s in %s got %d: %w", host, from, status, errAllEjected)
+	case status != http.StatusOK:
+		return "", fmt.Errorf("a GET of %s in %s got %d %q", host, from, status, body)
+	}
+	return body, nil
+}
+
+// errAllEjected is Envoy's response if the priority of an attempt has no endpoint left.
+var errAllEjected = errors.New("no healthy upstream")
+
+// mayMeetEjection reports whether requests make two attempts at a second priority that is down. Envoy
+// fails a request if it ejects that priority between them, as the manual says.
+func (z *zones) mayMeetEjection(from, host string) bool {
+	hasTwoDeadPriorities := z.regionIsLost && from != "us-1"
+	return hasTwoDeadPriorities && host == "shop.test"
+}
+
 // reached returns the sorted zones that serve some requests to a proxy, or the first failure.
 func (z *zones) reached(from, host string) (string, error) {
 	var reached []string
 	for range 30 {
-		status, zone, err := z.send(http.MethodGet, from, host, "/")
-		if err != nil || status != http.StatusOK {
-			return "", fmt.Errorf("a GET of %s in %s got %d %q: %w", host, from, status, zone, err)
+		zone, err := z.get(from, host)
+		if errors.Is(err, errAllEjected) && z.mayMeetEjection(from, host) {
+			zone, err = z.get(from, host)
+		}
+		if err != nil {
+			return "", err
 		}
 		reached = append(reached, zone)
 	}
@@ -213,10 +242,47 @@ func (z *zones) retriesNeighbours() {
 	}
 }
 
+// siteWithOwnRetry is like shop.test, but makes one attempt at each priority.
+const siteWithOwnRetry = `apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: retry}
+spec:
+  parentRefs: [{name: expose}]
+  hostnames: [retry.test]
+  rules: [{backendRefs: [{name: shop, port: 80}]}]
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: BackendTrafficPolicy
+metadata: {name: retry, annotations: {ecp.internal/settings: '{"prefer": "zone"}'}}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: retry}]
+  retry: {numRetries: 2}
+`
+
+// losesRegion stops the second zone in eu, and checks that every proxy fails over to us.
+func (z *zones) losesRegion() {
+	_ = z.backends["eu-2"].server.Close()
+	z.regionIsLost = true
+
+	// The first request causes too few failures for an ejection, so it must succeed.
+	for _, from := range zoneNames() {
+		if zone, err := z.get(from, "shop.test"); err != nil || zone != "us-1" {
+			z.t.Fatalf("the first request in %s reached %q: %v", from, zone, err)
+		}
+	}
+	for _, host := range []string{"shop.test", "regional.test", "retry.test"} {
+		z.await(false, host, "us-1", "us-1", "us-1")
+	}
+}
+
 func TestRequestsStayNearTheirProxy(t *testing.T) {
 	t.Parallel()
 	const everywhere = "eu-1 eu-2 us-1"
 	z := startZones(t)
+	for _, fleet := range zoneNames() {
+		z.ecpctl(0, siteWithOwnRetry, "apply", "-f", "-", "--fleet", fleet, "--no-probe")
+	}
+	z.await(true, "retry.test", "eu-1", "eu-2", "us-1")
 	z.await(true, "plain.test", everywhere, everywhere, everywhere)
 	z.await(true, "regional.test", "eu-1 eu-2", "eu-1 eu-2", "us-1")
 	z.await(true, "shop.test", "eu-1", "eu-2", "us-1")
@@ -227,9 +293,7 @@ func TestRequestsStayNearTheirProxy(t *testing.T) {
 	// The first request after the loss must succeed, and must stay as near as it can.
 	_ = z.backends["eu-1"].server.Close()
 	z.await(false, "shop.test", "eu-2", "eu-2", "us-1")
-	_ = z.backends["eu-2"].server.Close()
-	z.await(false, "shop.test", "us-1", "us-1", "us-1")
-	z.await(false, "regional.test", "us-1", "us-1", "us-1")
+	z.losesRegion()
 
 	if err := z.nodes[0].Stop(t.Context()); err != nil {
 		t.Fatal(err)
@@ -238,6 +302,7 @@ func TestRequestsStayNearTheirProxy(t *testing.T) {
 	z.start()
 	z.backends["eu-1"].start(t)
 	z.backends["eu-2"].start(t)
+	z.regionIsLost = false
 	z.await(false, "shop.test", "eu-1", "eu-2", "us-1")
 	if stopWriting() == 0 {
 		t.Error("no endpoints were written meanwhile")
