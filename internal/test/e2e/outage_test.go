@@ -82,7 +82,9 @@ func (o *outage) superviseWith(id string, options launch.EnvoyOptions) *supervis
 			}
 			again, err := launch.StartEnvoy(ctx, options)
 			if err != nil {
-				return // the test has ended
+				// The test has ended, or Envoy has crashed again before its admin interface responded.
+				time.Sleep(100 * time.Millisecond) // paces the restarts
+				continue
 			}
 			s.mu.Lock()
 			s.now = again
