@@ -75,9 +75,15 @@ func (p *rolloutPage) wantRollout(to uint64, step int, state string) {
 func (p *rolloutPage) lag() (catchUp func()) {
 	p.does("delay the updates", `(() => {
 		const real = fetch, resumed = new Promise((resolve) => { window.catchUp = resolve; });
-		window.fetch = (url, init) => /rollout(\?min_index=\d+)?$/.test(url) ? resumed.then(() => real(url, init)) : real(url, init);
+		window.isHeld = false;
+		window.fetch = (url, init) => {
+			if (!/rollout(\?min_index=\d+)?$/.test(url)) return real(url, init);
+			window.isHeld = true;
+			return resumed.then(() => real(url, init));
+		};
 		return "";
 	})()`)
+	p.does("finish the update that is in flight", `isHeld ? "" : "no update is held yet"`)
 	return func() { p.does("resume the updates", `catchUp() ?? ""`) }
 }
 
@@ -184,6 +190,7 @@ func (p *rolloutPage) promoteAndAbort() {
 	p.picture("console-promote")
 	p.press("Promote")
 	p.wantRollout(8, 3, wire.RolloutHealthy)
+	p.wantFocus("Revision 8 (previous: 7)") // the dialog has closed
 }
 
 // undo uses only the keyboard, and restores revision 7 as revision 9.
