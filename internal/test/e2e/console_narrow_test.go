@@ -14,8 +14,8 @@ import (
 )
 
 // lostContent lists what a narrow window hides: cells, the labels of cells, clamped text, and whatever
-// needs sideways scrolling. Text in a summary may be clamped, because it opens. Each call unfolds the
-// tables, because a chart and its table can arrive after the rest of a page.
+// needs sideways scrolling. Text in a summary may be clamped, because it opens. Each call unfolds
+// the tables, because a chart and its table can arrive after the rest of a page.
 const lostContent = `(() => {
 	for (const fold of document.querySelectorAll("main details:has(table)")) fold.open = true;
 	const lost = [];

@@ -130,8 +130,8 @@ func (z *zones) get(from, host string) (string, error) {
 // errAllEjected is Envoy's response if the priority of an attempt has no endpoint left.
 var errAllEjected = errors.New("no healthy upstream")
 
-// mayMeetEjection reports whether requests make two attempts at a second priority that is down. Envoy
-// fails a request if it ejects that priority between them, as the manual says.
+// mayMeetEjection reports whether requests make two attempts at a second priority that is down.
+// Envoy fails a request if it ejects that priority between them, as the manual says.
 func (z *zones) mayMeetEjection(from, host string) bool {
 	hasTwoDeadPriorities := z.regionIsLost && from != "us-1"
 	return hasTwoDeadPriorities && host == "shop.test"
@@ -140,9 +140,13 @@ func (z *zones) mayMeetEjection(from, host string) bool {
 // reached returns the sorted zones that serve some requests to a proxy, or the first failure.
 func (z *zones) reached(from, host string) (string, error) {
 	var reached []string
+	start, repeated := time.Now(), 0
 	for range 30 {
 		zone, err := z.get(from, host)
-		if errors.Is(err, errAllEjected) && z.mayMeetEjection(from, host) {
+		// An ejection lasts several seconds, and can fail only the one request that is in flight.
+		mayRepeat := z.mayMeetEjection(from, host) && repeated <= int(time.Since(start).Seconds())
+		if errors.Is(err, errAllEjected) && mayRepeat {
+			repeated++
 			zone, err = z.get(from, host)
 		}
 		if err != nil {
@@ -259,12 +263,12 @@ spec:
   retry: {numRetries: 2}
 `
 
-// losesRegion stops the second zone in eu, and checks that every proxy fails over to us.
+// losesRegion stops the second zone in eu, and checks that every proxy fails over to us-1.
 func (z *zones) losesRegion() {
 	_ = z.backends["eu-2"].server.Close()
 	z.regionIsLost = true
 
-	// The first request causes too few failures for an ejection, so it must succeed.
+	// The first request causes too few failures to eject the second priority, so it must succeed.
 	for _, from := range zoneNames() {
 		if zone, err := z.get(from, "shop.test"); err != nil || zone != "us-1" {
 			z.t.Fatalf("the first request in %s reached %q: %v", from, zone, err)
