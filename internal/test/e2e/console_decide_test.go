@@ -66,19 +66,53 @@ func (b *browser) becomeSmallPhone() {
 }
 
 // activateByTouch taps a control. It scrolls only on a page: in a dialog, the control must be in view.
+// Like a person, it tries again if a live update moves the control away from under the finger, or if a
+// busy browser takes the tap for a long press.
 func (b *browser) activateByTouch(label string) {
 	b.t.Helper()
 	control := fmt.Sprintf("(%s)(%q)", enabledControl, label)
-	b.does("offer "+label, `(() => {
-		const found = `+control+`;
-		if (!found) return document.body.innerText;
-		if (!found.closest("dialog")) found.scrollIntoView({block: "center"});
+	const maxTaps = 3
+	for range maxTaps {
+		b.does("offer "+label, `(() => {
+			const found = `+control+`;
+			if (!found) return document.body.innerText;
+			if (!found.closest("dialog")) found.scrollIntoView({block: "center"});
+			return "";
+		})()`)
+		b.losesNothingSideways()
+		if b.tap(control) {
+			return
+		}
+	}
+	b.t.Fatalf("%d taps have missed %q", maxTaps, label)
+}
+
+// tap reports whether a touch has clicked an element. A touch that misses has no effect.
+func (b *browser) tap(element string) bool {
+	b.t.Helper()
+	x, y := b.centreOf(element)
+	b.does("watch for the click", `(() => {
+		window.tapping = new AbortController();
+		window.tapped = new Promise((resolve) => addEventListener("click", (e) => {
+			const isHit = `+element+`?.contains(e.target) ?? false;
+			if (!isHit) {
+				e.preventDefault();
+				e.stopPropagation();
+			}
+			resolve(isHit);
+		}, {capture: true, once: true, signal: tapping.signal}));
 		return "";
 	})()`)
-	b.losesNothingSideways()
-	if err := chromedp.Do(b.ctx, chromedp.TapXY(b.centreOf(control))); err != nil {
+	if err := chromedp.Do(b.ctx, chromedp.TapXY(x, y)); err != nil {
 		b.t.Fatal(err)
 	}
+	const outcome = `Promise.race([tapped, new Promise((resolve) => setTimeout(resolve, 10000, false))])
+		.finally(() => tapping.abort())`
+	isHit, err := chromedp.Run(b.ctx, chromedp.Evaluate[bool](outcome, chromedp.EvalAwaitPromise))
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return isHit
 }
 
 // centreOf waits until an element is in view, uncovered and still, and returns its position.
