@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
@@ -56,7 +57,9 @@ func (p *pod) furnish() (err error) {
 		}
 	}
 	if s := c.SecurityContext; s != nil && s.ReadOnlyRootFilesystem != nil && *s.ReadOnlyRootFilesystem {
-		return unix.Mount("", p.root, "", unix.MS_REMOUNT|unix.MS_RDONLY, "mode=0755,size=16m")
+		if err := unix.Mount("", p.root, "", unix.MS_REMOUNT|unix.MS_RDONLY, "mode=0755,size=16m"); err != nil {
+			return fmt.Errorf("make the root of %s read-only: %w", p.name, err)
+		}
 	}
 	return nil
 }
@@ -90,6 +93,10 @@ func (p *pod) write(at, text string) error {
 	if err := os.MkdirAll(filepath.Dir(target), 0o755); err != nil {
 		return err
 	}
+	// A process that forks meanwhile would keep the file open until its exec, and the root could not
+	// become read-only.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	return os.WriteFile(target, []byte(text), 0o644)
 }
 
