@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/org/envoy-control-plane/cmd/ecpbench/internal/threenodes"
-	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 const (
@@ -149,18 +147,6 @@ func (o *apiOptions) check() error {
 		}
 		if perNode := (options{streams: proxies}); perNode.checkFiles() != nil {
 			return misuse("--proxies contains %d, and a node may need as many open files; raise the limit with ulimit -n", proxies)
-		}
-	}
-	return nil
-}
-
-// buildRelease replaces a commit hash in --release with the directory of that commit's binaries.
-func (o *apiOptions) buildRelease(ctx context.Context) error {
-	_, err := os.Stat(o.release)
-	isHash := len(o.release) >= 7 && strings.Trim(o.release, "0123456789abcdef") == ""
-	if isHash && errors.Is(err, os.ErrNotExist) {
-		if o.release, err = local.Released(ctx, o.release); err != nil {
-			return misuse("--release: %v", err)
 		}
 	}
 	return nil

@@ -110,8 +110,9 @@ func (r *scaleRun) timeRequests(ctx context.Context, p apiPhase) error {
 		return nil
 	})
 	if r.load.profile != "" {
-		for node := range r.members {
-			group.Go(func() error { return r.recordProfiles(running, node) })
+		for i, url := range r.nodes.URLs() {
+			prefix := filepath.Join(r.load.profile, fmt.Sprintf("%s-%d-%s-node-%d", r.kind, r.load.streams, r.phase, i+1))
+			group.Go(func() error { return recordProfiles(running, running.Done(), url, prefix) })
 		}
 	}
 	until := time.Now().Add(r.options.lasting)
@@ -139,24 +140,29 @@ func (r *scaleRun) lacksRoute(t apiTiming) bool {
 	return r.kind == release && errors.Is(t.err, errNoRoute)
 }
 
-// recordProfiles writes consecutive CPU profiles of a node until ctx ends.
-func (r *scaleRun) recordProfiles(ctx context.Context, node int) error {
-	api, err := client.New(client.Options{Servers: []string{r.nodes.URLs()[node]}, RetryFor: time.Second})
+// recordProfiles writes consecutive CPU profiles of a node to files whose paths start with prefix. It
+// starts none after done is closed, and abandons the current one when ctx ends.
+func recordProfiles(ctx context.Context, done <-chan struct{}, url, prefix string) error {
+	api, err := client.New(client.Options{Servers: []string{url}, RetryFor: time.Second})
 	if err != nil {
 		return err
 	}
 	defer api.Close()
-	for part := 1; pause(ctx, pollEvery) == nil; part++ {
+	for part := 1; ; part++ {
+		wait := time.Duration(0)
 		p, err := api.Profile(ctx, wire.ProfileCPU, client.ProfileOptions{Seconds: profileSeconds})
 		if err != nil {
-			continue // the node is down, or the phase is over
-		}
-		name := fmt.Sprintf("%s-%d-%s-node-%d-%03d.pprof", r.kind, r.load.streams, r.phase, node+1, part)
-		if err := os.WriteFile(filepath.Join(r.load.profile, name), p.Data, 0o600); err != nil {
+			wait = pollEvery // the node is down, or the phase is over
+		} else if err := os.WriteFile(fmt.Sprintf("%s-%03d.pprof", prefix, part), p.Data, 0o600); err != nil {
 			return err
 		}
+		select {
+		case <-done:
+			return nil
+		default:
+			time.Sleep(wait)
+		}
 	}
-	return nil
 }
 
 // addLatencies adds the quantiles of each class of requests. Failed requests count too.

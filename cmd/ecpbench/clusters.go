@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/org/envoy-control-plane/cmd/ecpbench/internal/threenodes"
+	"github.com/org/envoy-control-plane/internal/test/local"
 )
 
 // clusterOptions are the flags of write and failover.
@@ -99,6 +100,18 @@ func (o *clusterOptions) check() error {
 	return nil
 }
 
+// buildRelease replaces a commit hash in --release with the directory of that commit's binaries.
+func (o *clusterOptions) buildRelease(ctx context.Context) error {
+	_, err := os.Stat(o.release)
+	isHash := len(o.release) >= 7 && strings.Trim(o.release, "0123456789abcdef") == ""
+	if isHash && errors.Is(err, os.ErrNotExist) {
+		if o.release, err = local.Released(ctx, o.release); err != nil {
+			return misuse("--release: %v", err)
+		}
+	}
+	return nil
+}
+
 // program returns the path of the program that a kind of cluster runs.
 func (o *clusterOptions) program(kind string) (string, error) {
 	name := o.ecp
@@ -134,8 +147,9 @@ type ClusterSetup struct {
 	Routes    int  `json:"routes,omitempty"`
 	Samples   int  `json:"samples,omitempty"`
 	Ingresses bool `json:"ingresses,omitempty"`
-	// Of sites.
-	OneNode bool `json:"one_node,omitempty"`
+	// Of sites and site-api.
+	OneNode bool   `json:"one_node,omitempty"`
+	Fleet   string `json:"fleet,omitempty"`
 	// Of cluster, which also sets Proxies and Instances.
 	Nodes         int `json:"nodes,omitempty"`
 	FleetProxies  int `json:"fleet_proxies,omitempty"`
@@ -166,6 +180,7 @@ func (s *ClusterSetup) head(text *strings.Builder) {
 		format string
 		value  any
 	}{
+		{s.Fleet != "", ", a %s fleet", s.Fleet},
 		{s.Services > 0, ", %d services", s.Services},
 		{s.Services > 0, " of %d endpoints", s.Instances},
 		{s.Services > 0, ", %d changes a second", s.Churn},

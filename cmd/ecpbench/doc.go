@@ -29,6 +29,8 @@
 //
 // The sites command compares changes to one of thousands of HTTPS sites with the same three proxies.
 //
+// The site-api command measures the REST API's writes and reads of one site among thousands.
+//
 // The isolation command measures one tenant's writes while another tenant loads the cluster. Its
 // ratios are relative to the same writes beside busy loops.
 //
@@ -41,7 +43,8 @@
 // The proxies command measures nothing. It connects those proxies, in the main process, to a cluster
 // that is already running.
 //
-// With --release, api, fanout, connect, write, failover, requests and sites compare two versions.
+// With --release, api, fanout, connect, write, failover, requests, sites and site-api compare two
+// versions.
 //
 // A run has several rounds. Each round measures every server once, and alternate rounds reverse the
 // order. A server's CPU and memory usage come from /proc, and its network traffic from the sockets'

@@ -15,6 +15,7 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/coder/websocket"
@@ -48,6 +49,9 @@ type hostedSite struct {
 	// isCurrent reports whether a certificate is the one that the site should have now.
 	isCurrent func(leaf *x509.Certificate) bool
 }
+
+// secret returns the name under which a node stores the site's certificate.
+func (s hostedSite) secret() string { return strings.Replace(s.name, "*", "wildcard", 1) }
 
 func newHosting(dir string, count int) (*hosting, error) {
 	ports, err := launch.FreePorts(3)
@@ -104,17 +108,21 @@ func (h *hosting) change(change string) (int, error) {
 	i := len(h.sites) / 2
 	switch change {
 	case changedBackend:
-		if h.sites[i].backend == h.backend(0) {
-			h.sites[i].backend = h.backend(1)
-		} else {
-			h.sites[i].backend = h.backend(0)
-		}
+		h.swapBackend(&h.sites[i])
 		return i, nil
 	case oneMoreSite:
 		i = len(h.sites)
 		h.sites = append(h.sites, hostedSite{name: siteName(i), backend: h.backend(0)})
 	}
 	return i, h.issue(&h.sites[i])
+}
+
+func (h *hosting) swapBackend(site *hostedSite) {
+	if site.backend == h.backend(0) {
+		site.backend = h.backend(1)
+	} else {
+		site.backend = h.backend(0)
+	}
 }
 
 // issue gives a site a new certificate. It goes into new files, because Caddy and Traefik look for

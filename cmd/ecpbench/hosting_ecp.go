@@ -25,6 +25,8 @@ const (
 	sitesPerFile = 1000
 	// secretWriters is the number of certificates that are stored concurrently.
 	secretWriters = 16
+	// envoyComponent is Envoy's key in usage.pids.
+	envoyComponent = "Envoy"
 )
 
 // exposedSites is one node and one Envoy, whose sites are changed with ecpctl.
@@ -38,13 +40,15 @@ type exposedSites struct {
 	node   *launch.Node
 	envoy  *launch.Envoy
 	api    *client.Client
+	// direct makes the timed changes use the REST API with probe=off, instead of ecpctl.
+	direct bool
 }
 
 func (e *exposedSites) start(ctx context.Context) error {
 	if err := e.startNode(ctx); err != nil {
 		return err
 	}
-	if err := e.putSecrets(ctx); err != nil {
+	if err := e.putSecrets(ctx, e.sites); err != nil {
 		return err
 	}
 	if err := e.applySites(ctx, e.sites, true); err != nil {
@@ -98,21 +102,21 @@ func (e *exposedSites) startEnvoy(ctx context.Context) error {
 	if e.envoy, err = launch.StartEnvoy(ctx, launch.EnvoyOptions{Bootstrap: config, Dir: e.dir}); err != nil {
 		return err
 	}
-	e.pids = map[string]int{"the node": e.node.Pid(), "Envoy": e.envoy.Pid()}
+	e.pids = map[string]int{"the node": e.node.Pid(), envoyComponent: e.envoy.Pid()}
 	return nil
 }
 
-func (e *exposedSites) putSecrets(ctx context.Context) error {
+func (e *exposedSites) putSecrets(ctx context.Context, sites []hostedSite) error {
 	writers, ctx := errgroup.WithContext(ctx)
 	writers.SetLimit(secretWriters)
-	for _, site := range e.sites {
+	for _, site := range sites {
 		writers.Go(func() error {
 			chain, errChain := os.ReadFile(site.files + ".crt")
 			key, errKey := os.ReadFile(site.files + ".key")
 			if err := errors.Join(errChain, errKey); err != nil {
 				return err
 			}
-			_, err := e.api.PutSecret(ctx, site.name, fmt.Appendf(nil, certificateFormat, chain, key))
+			_, err := e.api.PutSecret(ctx, site.secret(), fmt.Appendf(nil, certificateFormat, chain, key))
 			return err
 		})
 	}
@@ -154,6 +158,9 @@ func (e *exposedSites) expose(ctx context.Context, site hostedSite, flags ...str
 
 func (e *exposedSites) prepare(change string, i int) (func(context.Context) error, error) {
 	site := e.sites[i]
+	if e.direct {
+		return func(ctx context.Context) error { return e.changeDirectly(ctx, change, site) }, nil
+	}
 	return func(ctx context.Context) error {
 		if change != changedBackend {
 			err := e.command(ctx, "secrets", "put", site.name, "--cert", site.files+".crt", "--key", site.files+".key")
@@ -163,6 +170,29 @@ func (e *exposedSites) prepare(change string, i int) (func(context.Context) erro
 		}
 		return e.expose(ctx, site, "--secret", site.name)
 	}, nil
+}
+
+func (e *exposedSites) changeDirectly(ctx context.Context, change string, site hostedSite) error {
+	if change != changedBackend {
+		err := e.putSecrets(ctx, []hostedSite{site})
+		if err != nil || change == renewedCertificate {
+			return err
+		}
+	}
+	_, err := e.api.PatchSite(ctx, fleetName(0), site.name, wire.SitePatch{SiteSpec: e.spec(site)}, withoutProbe())
+	return err
+}
+
+// spec returns the settings of a site without options.
+func (e *exposedSites) spec(site hostedSite) wire.SiteSpec {
+	return wire.SiteSpec{
+		Targets: []string{site.backend}, TLS: &wire.SiteTLS{Secret: site.secret()},
+		HTTPPort: uint16(e.httpPort), HTTPSPort: uint16(e.httpsPort),
+	}
+}
+
+func withoutProbe() client.SiteOptions {
+	return client.SiteOptions{ChangeOptions: client.ChangeOptions{Probe: wire.ProbeOff}}
 }
 
 // measureCommands adds the times of the commands with which a user previews, adds and inspects a site.

@@ -72,6 +72,7 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 --timeout expired.`,
   ecpbench routes
   ecpbench requests
   ecpbench sites --sites 1000
+  ecpbench site-api
   ecpbench agents
   ecpbench proxies`,
 		Args:              cobra.NoArgs,
@@ -79,11 +80,11 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 --timeout expired.`,
 		SilenceUsage:      true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 		RunE: func(*cobra.Command, []string) error {
-			return misuse("specify a command: agents, api, cluster, connect, failover, fanout, isolation, proxies, requests, routes, sites, sources, write")
+			return misuse("specify a command: agents, api, cluster, connect, failover, fanout, isolation, proxies, requests, routes, site-api, sites, sources, write")
 		},
 	}
 	root.AddCommand(a.fanoutCommand(), a.connectCommand(), a.writeCommand(), a.failoverCommand(), a.sourcesCommand(), a.routesCommand(),
-		a.requestsCommand(), a.sitesCommand(), a.agentsCommand(), a.apiCommand(), a.proxiesCommand(),
+		a.requestsCommand(), a.sitesCommand(), a.siteAPICommand(), a.agentsCommand(), a.apiCommand(), a.proxiesCommand(),
 		a.isolationCommand(), a.clusterCommand(), a.clientsCommand(), a.serverCommand(), a.newcomersCommand())
 	return root
 }

@@ -30,6 +30,7 @@ type sitesOptions struct {
 	counts  []int
 	changes int
 	rest    time.Duration
+	direct  bool
 	orders  bool
 	broken  int
 }
@@ -65,9 +66,11 @@ It needs a checkout, from which it installs the other servers; installing nginx 
 	f.IntSliceVar(&o.counts, "sites", []int{100, 1000, 5000}, "numbers of sites to measure")
 	f.IntVar(&o.changes, "changes", 3, "number of changes of each kind per round")
 	f.DurationVar(&o.rest, "rest", 10*time.Second, "time for which idle CPU is measured, after the changes")
+	f.BoolVar(&o.direct, "direct", false, "make the timed changes through the REST API with probe=off, instead of ecpctl")
 	f.BoolVar(&o.orders, "orders", false, "order the certificates from a test CA, and measure that instead")
 	f.IntVar(&o.broken, "broken", 0, "with --orders: number of additional sites whose orders time out or fail")
 	cmd.MarkFlagsMutuallyExclusive("orders", "servers")
+	cmd.MarkFlagsMutuallyExclusive("orders", "direct")
 	o.servers, o.clients, o.lasting = []string{threenodes.ECP}, 1, time.Second
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := checkNames(o.proxies, all); err != nil {
@@ -151,7 +154,7 @@ func (o *sitesOptions) measure(ctx context.Context, r *clusterRun) error {
 }
 
 func (s *siteSample) compareWith(traefik *siteSample) {
-	for _, change := range []string{oneMoreSite, renewedCertificate} {
+	for _, change := range []string{oneMoreSite, changedBackend, renewedCertificate} {
 		name := change + ", until served"
 		s.addRatio(change+", to Traefik", s.figure(name), traefik.figure(name))
 	}
@@ -176,7 +179,7 @@ func (o *sitesOptions) measureServer(ctx context.Context, r *clusterRun, name st
 		return nil, err
 	}
 	defer h.close()
-	ours := &exposedSites{hosting: h, run: r, kind: name}
+	ours := &exposedSites{hosting: h, run: r, kind: name, direct: o.direct}
 	var server siteServer = ours
 	if name != release && name != threenodes.ECP {
 		server = &reloadedSites{hosting: h, name: name}
