@@ -61,6 +61,12 @@ type builder struct {
 
 	ingressState
 
+	// role is nil unless the fleet is split. isEntangled is [summary.isEntangled].
+	role        *role
+	isEntangled bool
+	// shadows counts the unreachable matches.
+	shadows int
+
 	problems  []Problem
 	newer     []NewerUse
 	endpoints map[string]Location

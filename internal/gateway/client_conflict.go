@@ -111,6 +111,9 @@ func (b *builder) checkSharedSettings(p *port) (rejected []*policy) {
 		namespace := u.parent.namespace
 		divided[namespace] = divided[namespace] || last[namespace] != "" && last[namespace] != u.settings
 		last[namespace] = u.settings
+		p.settings = cmp.Or(p.settings, u.settings)
+		// The outcome of a conflict depends on all listeners of the port.
+		b.isEntangled = b.isEntangled || u.settings != p.settings
 	}
 	reject := func(u portUser, advice string) {
 		if u.policy != nil && u.policy.invalid == "" {

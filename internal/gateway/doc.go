@@ -8,6 +8,9 @@
 //     routes and backends.
 //   - The generator walks the valid part of that graph and produces the resources (generator.go).
 //
+// A large fleet goes through both phases in cached parts, with the same result (part.go). Code that
+// relates documents which share no reference, selector or hostname must take that into account.
+//
 // An invalid document never fails a translation. It gets a [Problem], and the caller decides whether
 // to refuse the change. Whatever cannot be resolved fails closed.
 //

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -77,6 +78,18 @@ func newAnswers() *answers {
 		missingSecrets: map[string]bool{}, missingClusters: map[string]bool{},
 		keyedSecrets: map[string]*KeyedSecret{}, lackedSecrets: map[string]bool{},
 	}
+}
+
+// add records the answers that another part of the fleet has got.
+func (a *answers) add(other *answers) {
+	a.thumbprint = cmp.Or(a.thumbprint, other.thumbprint)
+	maps.Copy(a.challenges, other.challenges)
+	maps.Copy(a.certificates, other.certificates)
+	maps.Copy(a.missingSecrets, other.missingSecrets)
+	maps.Copy(a.missingClusters, other.missingClusters)
+	maps.Copy(a.filters, other.filters)
+	maps.Copy(a.keyedSecrets, other.keyedSecrets)
+	maps.Copy(a.lackedSecrets, other.lackedSecrets)
 }
 
 func (a *answers) HasSecret(name string) bool              { return !a.missingSecrets[name] }

@@ -220,9 +220,11 @@ func ejectUnreachableHosts() *clusterv3.OutlierDetection {
 	}
 }
 
+const unavailableClusterName = fsm.GeneratedPrefix + "unavailable"
+
 // unavailableCluster returns the name of a cluster that has no endpoints.
 func (g *generator) unavailableCluster(uses *usage) string {
-	const name = fsm.GeneratedPrefix + "unavailable"
+	const name = unavailableClusterName
 	uses.refer(fsmpb.Reference_CLUSTER, name)
 	if !g.has(fsm.TypeCluster, name) {
 		c := &clusterv3.Cluster{Name: name}

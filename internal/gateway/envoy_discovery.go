@@ -43,7 +43,7 @@ func (g *generator) chooseInlineSites(in Input) {
 	if !slices.Contains(in.Features, wire.FeatureDiscoveredManagers) {
 		return
 	}
-	if len(in.InlineSites) >= maxInlineSites {
+	if !choosesInlineSites(in) {
 		g.inlineSites = in.InlineSites
 		return
 	}

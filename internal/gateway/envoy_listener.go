@@ -33,6 +33,10 @@ func (g *generator) addListener(p *port) {
 	if len(p.serving) == 0 {
 		return
 	}
+	if g.role.isPart() && p.first.Protocol == gatewayv1.HTTPProtocolType { // the root has the only filter chain
+		g.addHTTPRoutes(p)
+		return
+	}
 	socket := socketAddress(kinds.Address{Host: p.gateway.Bind.String(), Port: p.boundPort()})
 	socket.GetSocketAddress().Ipv4Compat = p.gateway.Bind.Is6() && p.gateway.Bind.IsUnspecified()
 	out, uses := &listenerv3.Listener{Name: p.resourceName(), Address: socket}, newUsage(p.gateway.id)

@@ -6,6 +6,7 @@ import (
 
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -61,9 +62,11 @@ func (g *generator) httpsChain(routes *routeTable, plain *plainFilters, uses *us
 
 // encodePlainFilters takes the filters from the chain of a port's first plain listener.
 func (g *generator) encodePlainFilters(plain *plainFilters, routes *routeTable, uses *usage) {
-	size, shared := g.size, newUsage()
-	filters := g.httpChain(routes.listener, routes, shared).Filters
-	g.size = size // the caller charges the chain that it keeps
+	shared := newUsage()
+	chain := g.httpChain(routes.listener, routes, shared)
+	filters, size := chain.GetFilters(), proto.Size(chain)
+	g.size -= size // the caller charges the chain that it keeps
+	g.largestPending = max(g.largestPending, size)
 	for ref := range shared.references {
 		if ref.kind == fsmpb.Reference_CLUSTER {
 			plain.clusters = append(plain.clusters, ref.name)

@@ -79,7 +79,10 @@ func (g *generator) chargePolicies(size int) {
 }
 
 // exceeds reports whether further bytes would exceed the limit.
-func (g *generator) exceeds(size int) bool { return g.size+size > g.factor*maxGeneratedBytes }
+func (g *generator) exceeds(size int) bool {
+	g.largestPending = max(g.largestPending, size)
+	return g.size+size > g.factor*maxGeneratedBytes
+}
 
 // chargeReferences is like charge, for the references of a resource.
 func (g *generator) chargeReferences(n int) {

@@ -58,12 +58,12 @@ var serviceAnnotations = map[string]string{
 	"invalid":   "ecp.internal/addresses: " + strings.Repeat("x", 200_000),
 }
 
-func testCA(t *testing.T) string {
-	t.Helper()
+func testCA(tb testing.TB) string {
+	tb.Helper()
 	key, template := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), &x509.Certificate{IsCA: true, BasicConstraintsValid: true}
 	der, err := x509.CreateCertificate(rand.NewChaCha8([32]byte{}), template, template, key.Public(), key)
 	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 }

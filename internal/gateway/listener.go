@@ -106,10 +106,15 @@ func (p *parent) summarizeListeners() {
 		p.conditions.set(accepted, status, string(gatewayv1.GatewayReasonListenersNotValid), "invalid listeners: "+strings.Join(invalid, ", "))
 	}
 	if p.kind == "ListenerSet" && !p.conditions.failed(accepted) {
-		p.gateway.attachedSets++
-		if c := p.gateway.conditions.find(accepted); c != nil {
-			c.Status = metav1.ConditionTrue // it has valid listeners now, even if none is its own
-		}
+		p.gateway.attachSets(1)
+	}
+}
+
+// attachSets counts accepted ListenerSets.
+func (g *gateway) attachSets(count int32) {
+	g.attachedSets += count
+	if c := g.conditions.find(accepted); c != nil && count > 0 {
+		c.Status = metav1.ConditionTrue // it has valid listeners now, even if none is its own
 	}
 }
 

@@ -40,6 +40,8 @@ type policy struct {
 
 	// ancestors has the conditions that hold for only one Gateway, by its ID.
 	ancestors map[string]*conditions
+	// overriders has, by the ID of a Gateway, the least ID of the policies that replace this one there.
+	overriders map[string]string
 	// routes are those to which the policy applies on at least one listener.
 	routes []*route
 	// warned has the warnings that would otherwise repeat for each listener or rule.
@@ -108,16 +110,29 @@ func (p *policy) under(id string) *conditions {
 	return p.ancestors[id]
 }
 
+// noteOverride records that another policy replaces this one for some of a Gateway's traffic.
+func (p *policy) noteOverride(gatewayID, winner string) {
+	p.under(gatewayID)
+	if p.overriders == nil {
+		p.overriders = map[string]string{}
+	}
+	p.overriders[gatewayID] = min(cmp.Or(p.overriders[gatewayID], winner), winner)
+}
+
 func (p *policy) status() any {
 	out := gatewayv1.PolicyStatus{Ancestors: []gatewayv1.PolicyAncestorStatus{}}
 	for _, id := range sortedKeys(p.ancestors)[:min(len(p.ancestors), maxAncestors)] {
+		c := slices.Concat(p.conditions, *p.ancestors[id])
+		if winner := p.overriders[id]; winner != "" {
+			c.set("Overridden", metav1.ConditionTrue, "Overridden", "more specific policies, such as "+winner+", replace this one")
+		}
 		parts := strings.SplitN(id, "/", 3)
 		out.Ancestors = append(out.Ancestors, gatewayv1.PolicyAncestorStatus{
 			AncestorRef: gatewayv1.ParentReference{
 				Group: ptr.To[gatewayv1.Group](gatewayv1.GroupName), Kind: new(gatewayv1.Kind(parts[0])),
 				Namespace: new(gatewayv1.Namespace(parts[1])), Name: gatewayv1.ObjectName(parts[2]),
 			},
-			ControllerName: controllerName, Conditions: slices.Concat(p.conditions, *p.ancestors[id]).complete(accepted),
+			ControllerName: controllerName, Conditions: c.complete(accepted),
 		})
 	}
 	return out

@@ -129,6 +129,8 @@ func (g *generator) scriptedCluster(p *policy, be *backend, uses *usage, purpose
 	if !g.has(fsm.TypeCluster, name) {
 		edit := func(g *generator, c *clusterv3.Cluster, be *backend) { g.addClusterScript(c, be, purpose, script) }
 		g.addCluster(name, be, be.policy, &gateway{}, &routePolicies{settings: []*setting{{policy: p, cluster: edit}}})
+	} else {
+		g.addSource(name, p.id)
 	}
 	return name
 }

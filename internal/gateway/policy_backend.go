@@ -76,6 +76,8 @@ func (g *generator) serverCluster(be *backend, uses *usage) string {
 	uses.refer(fsmpb.Reference_CLUSTER, name)
 	if !g.has(fsm.TypeCluster, name) {
 		g.addCluster(name, be, be.policy, &gateway{}, nil)
+	} else if be.policy != nil { // several policies can name the same URL
+		g.addSource(name, be.policy.id)
 	}
 	return name
 }

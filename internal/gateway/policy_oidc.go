@@ -42,17 +42,38 @@ var redirectURLPattern = regexp.MustCompile(
 // The settings cannot be in the filter's own resource: after an update of that, Envoy does not
 // request the secrets.
 func (g *generator) oidcSlot(uses *usage) *hcmv3.HttpFilter {
-	oauth2, unavailable := g.pack(&oauth2v3.OAuth2{}), g.pack(unavailableFilter())
-	if !g.has(fsm.TypeExtension, generated.OIDCFilter) {
-		resource, sources := &corev3.TypedExtensionConfig{Name: generated.OIDCFilter, TypedConfig: unavailable}, newUsage()
-		for _, p := range g.policies {
-			if p.invalid == "" && len(p.routes) > 0 && p.setting(policyapi.FeatureOIDC) != nil {
-				resource.TypedConfig, sources.documents = oauth2, append(sources.documents, p.id)
-			}
-		}
-		g.add(fsm.TypeExtension, generated.OIDCFilter, g.marshal(resource), sources)
+	g.addOIDCFilter()
+	return g.discoveredFilter(generated.OIDCFilter, uses, g.pack(&oauth2v3.OAuth2{}).GetTypeUrl(), g.pack(unavailableFilter()).GetTypeUrl())
+}
+
+// addOIDCFilter generates the resource of that filter if necessary. A part leaves that to the root.
+func (g *generator) addOIDCFilter() {
+	if g.role.isPart() {
+		g.role.summary.usesOIDCFilter = true
+		return
 	}
-	return g.discoveredFilter(generated.OIDCFilter, uses, oauth2.TypeUrl, unavailable.TypeUrl)
+	if g.has(fsm.TypeExtension, generated.OIDCFilter) {
+		return
+	}
+	policies := g.oidcPolicies()
+	for _, s := range g.role.otherParts() {
+		policies = append(policies, s.oidcPolicies...)
+	}
+	resource := &corev3.TypedExtensionConfig{Name: generated.OIDCFilter, TypedConfig: g.pack(unavailableFilter())}
+	if len(policies) > 0 {
+		resource.TypedConfig = g.pack(&oauth2v3.OAuth2{})
+	}
+	g.add(fsm.TypeExtension, generated.OIDCFilter, g.marshal(resource), newUsage(policies...))
+}
+
+// oidcPolicies returns the IDs of the valid policies that have OIDC and apply to a route.
+func (b *builder) oidcPolicies() (ids []string) {
+	for _, p := range b.policies {
+		if p.invalid == "" && len(p.routes) > 0 && p.setting(policyapi.FeatureOIDC) != nil {
+			ids = append(ids, p.id)
+		}
+	}
+	return ids
 }
 
 func (b *builder) oidc(p *policy, spec *policyapi.SecurityPolicySpec) *setting {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/org/envoy-control-plane/internal/gateway/policyapi"
@@ -135,9 +134,7 @@ func (b *builder) inherit(r *route, l *listener, own, inherited *policy) {
 
 // override records that a more specific policy replaces another one for some of its traffic.
 func (b *builder) override(gw *gateway, winner, loser *policy) {
-	if under := loser.under(gw.id); under.find("Overridden") == nil {
-		under.set("Overridden", metav1.ConditionTrue, "Overridden", "more specific policies, such as "+winner.id+", replace this one")
-	}
+	loser.noteOverride(gw.id, winner.id)
 	if len(winner.settings) == 0 && !winner.merges || winner.invalid != "" { // an empty policy opts out on purpose
 		return
 	}

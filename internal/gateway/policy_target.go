@@ -21,9 +21,14 @@ type scope struct{ kind, id, section string }
 // labelKey selects the documents of a kind in a namespace that have a label, or all if key is empty.
 type labelKey struct{ kind, namespace, key, value string }
 
+// hasPolicies reports whether the whole fleet has a policy.
+func (b *builder) hasPolicies() bool {
+	return len(b.policies) > 0 || b.role != nil && b.role.hasPolicies
+}
+
 // attachPolicies resolves the targets of all policies, and decides which policy applies where.
 func (b *builder) attachPolicies() error {
-	if len(b.policies) == 0 {
+	if !b.hasPolicies() {
 		b.attachInvalidRoutes()
 		return b.checkLimits()
 	}

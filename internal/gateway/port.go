@@ -47,6 +47,8 @@ type port struct {
 	serving []*listener
 	// closed has, by hostname, the invalid listeners whose traffic is refused; see closeHostname.
 	closed map[string]*listener
+	// settings is the result of sharedSettings that prevails, or "" if there is no ClientTrafficPolicy.
+	settings string
 }
 
 // boundPort returns the port that Envoy listens on.

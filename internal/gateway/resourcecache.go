@@ -20,13 +20,34 @@ func (g *generator) addCached(key string, documents []string, build func() *fsmp
 func (t *Translator) ShareMemory(rev *fsm.Revision) {
 	t.resources.previous = nil
 	for _, cached := range t.resources.current {
-		res := cached.value
-		stored, _ := rev.Resource(res.GetTypeUrl(), res.GetName())
-		if bytes.Equal(stored.GetHash(), res.GetHash()) {
-			cached.value = &fsmpb.Resource{ // earlier results still have the original
-				TypeUrl: res.GetTypeUrl(), Name: stored.GetName(), Body: stored.GetBody(),
-				Hash: stored.GetHash(), References: res.GetReferences(),
-			}
+		cached.value = sharedWith(rev, cached.value)
+	}
+	t.joined.previous = nil
+	for _, cached := range t.joined.current {
+		cached.value.resource = sharedWith(rev, cached.value.resource)
+	}
+	for _, p := range t.parts {
+		if !p.isUsable() {
+			continue
 		}
+		for i, res := range p.result.Resources {
+			p.result.Resources[i] = sharedWith(rev, res)
+		}
+	}
+	if t.root != nil {
+		t.root.ShareMemory(rev)
+	}
+}
+
+// sharedWith returns a resource, which may be nil, with the bytes that a revision has for it. It is a copy,
+// because earlier results still have the original.
+func sharedWith(rev *fsm.Revision, res *fsmpb.Resource) *fsmpb.Resource {
+	stored, exists := rev.Resource(res.GetTypeUrl(), res.GetName())
+	if !exists || !bytes.Equal(stored.GetHash(), res.GetHash()) {
+		return res
+	}
+	return &fsmpb.Resource{
+		TypeUrl: res.GetTypeUrl(), Name: stored.GetName(), Body: stored.GetBody(),
+		Hash: stored.GetHash(), References: res.GetReferences(), Binds: res.GetBinds(),
 	}
 }

@@ -119,12 +119,17 @@ func (b *builder) attach(r *route, refs []gatewayv1.ParentReference, hostnames [
 	}
 }
 
+// maxListedParents is the number of Gateways or ListenerSets up to which an error suggests them.
+const maxListedParents = 3
+
 func (b *builder) describeMissingParent(to target) string {
 	if to.group != gatewayv1.GroupName || to.kind != "Gateway" && to.kind != "ListenerSet" {
 		return fmt.Sprintf("a parent must be a Gateway or a ListenerSet, not a %s", to.qualifiedKind())
 	}
 	detail := to.id() + " is not in the fleet"
-	if docs := b.byKind[to.kind]; len(docs) > 0 && len(docs) <= 3 {
+	// Other parts may have more ListenerSets to list.
+	b.isEntangled = b.isEntangled || to.kind == "ListenerSet" && len(b.byKind[to.kind]) <= maxListedParents
+	if docs := b.byKind[to.kind]; len(docs) > 0 && len(docs) <= maxListedParents {
 		var ids []string
 		for _, doc := range docs {
 			ids = append(ids, b.identify(doc.ID).id)

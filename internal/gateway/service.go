@@ -32,6 +32,8 @@ type service struct {
 	// usedPort is the port of the first reference, and usedBy is its document.
 	usedPort int32
 	usedBy   string
+	// hasPortConflict means that a later reference has another port.
+	hasPortConflict bool
 }
 
 // The protocols that Envoy speaks to backends. They are part of cluster names.
@@ -225,6 +227,7 @@ func (s *service) selectEndpoints(be *backend, r *route) *failure {
 			return failuref(notFound, "the annotation %s of %s has no entry for port %d", kinds.AnnotationEndpoints, s.id(), be.port)
 		}
 	case s.usedBy != "" && s.usedPort != be.port:
+		s.hasPortConflict = true
 		advice := fmt.Sprintf(`name the endpoints of each port in the annotation %s of that Service, as in "%d=%s,%d=%[3]s-%[4]d"`,
 			kinds.AnnotationEndpoints, s.usedPort, s.name, be.port)
 		if s.Addresses != nil {

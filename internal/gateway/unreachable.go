@@ -279,6 +279,7 @@ func (b *builder) findShadows(hostnames map[string]bool) (shadows []*shadow) {
 // some is often intended, as with a redirect to HTTPS, unless a raw filter may be bypassed.
 func (b *builder) warnShadowedMatches(hostnames map[string]bool) {
 	shadows := b.findShadows(hostnames)
+	b.shadows = len(shadows)
 	if len(shadows) == 0 {
 		return
 	}
