@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -138,6 +139,21 @@ func TestOneEventCannotHoldUpTheOthers(t *testing.T) {
 	d.wantOnce("e", 0, l.State().Seq())
 	d.want("x -", `SELECT concat_ws(' ', convert_from(body, 'UTF8'), coalesce(content::text, '-')) FROM fleet_revision_resources`)
 	d.want("1", `SELECT (data->>'text')::jsonb->>'revision' FROM fleet_events WHERE kind = 'revision_created'`)
+}
+
+// A large resource is stored whole, but not converted to JSON.
+func TestLargeResourceHasOnlyItsBody(t *testing.T) {
+	t.Parallel()
+	url, l := local.TestDatabase(t), newLog(t, "c", "e")
+	l.putFleet("default", "edge", "ann")
+	l.start(url, 1, func(_ *archive.Config, d *archive.Deps, _ *archive.Archive) {
+		d.JSON = func(string, []byte) (json.RawMessage, error) { return json.RawMessage(`{}`), nil }
+	})
+	atLimit := strings.Repeat("x", 64<<10)
+	l.change("edge", []*fsmpb.Resource{cluster("large", atLimit+"x"), cluster("small", atLimit)})
+	l.drained()
+	open(t, url).want("large 65537 -; small 65536 {}", `SELECT string_agg(
+		concat_ws(' ', name, length(body), coalesce(content::text, '-')), '; ' ORDER BY name) FROM fleet_revision_resources`)
 }
 
 func TestSettingsAreConfiguredOnce(t *testing.T) {
