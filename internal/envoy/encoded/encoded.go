@@ -14,9 +14,28 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
+const (
+	// moreBytes is set in each byte of a varint but the last.
+	moreBytes = 0x80
+	// wireTypeBits is the number of bits of a tag below the field's number.
+	wireTypeBits = 3
+)
+
+// isShortBytesTag reports whether a byte is the whole tag of a string or a message.
+func isShortBytesTag(b byte) bool {
+	hasNumber := b>>wireTypeBits != 0
+	return b < moreBytes && hasNumber && protowire.Type(b&(1<<wireTypeBits-1)) == protowire.BytesType
+}
+
 // next splits off the first field of a message, with its tag. value is nil unless the field is a string
 // or a message. A corrupt field has the number 0, and extends to the end.
 func next(body []byte) (number protowire.Number, value []byte, size int) {
+	// Most fields are short strings or messages, with one byte each for the tag and the length.
+	if len(body) >= 2 && isShortBytesTag(body[0]) && body[1] < moreBytes {
+		if size = 2 + int(body[1]); size <= len(body) {
+			return protowire.Number(body[0] >> wireTypeBits), body[2:size], size
+		}
+	}
 	number, wireType, tagSize := protowire.ConsumeTag(body)
 	if tagSize < 0 {
 		return 0, nil, len(body)
@@ -74,6 +93,15 @@ func All(body []byte, path ...protowire.Number) (values [][]byte) {
 		values = append(values, value)
 	}
 	return values
+}
+
+// First returns the first string or message at a path, or nil. It is faster than [Last], and the same for
+// a singular field of a message that this program has encoded.
+func First(body []byte, path ...protowire.Number) []byte {
+	for value := range Values(body, path...) {
+		return value
+	}
+	return nil
 }
 
 // Last returns the last string or message at a path. It returns nil only if there is none.
