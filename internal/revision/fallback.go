@@ -13,6 +13,7 @@ import (
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/org/envoy-control-plane/fsm"
@@ -86,8 +87,8 @@ func hasNewPolicies(r, fallback *fsm.Revision) bool {
 	}
 	// Labels, parents and more specific policies decide where a policy applies. Their combined effect
 	// shows only in the generated resources.
-	return hasPolicies && (protectsMore(r, fallback, fsm.TypeRoute, protectedHosts) ||
-		protectsMore(r, fallback, fsm.TypeListener, protectedChains))
+	return hasPolicies && (protectsMore(r, fallback, fsm.TypeRoute, encoded.TableHosts, protectedHosts) ||
+		protectsMore(r, fallback, fsm.TypeListener, encoded.ListenerChains, protectedChains))
 }
 
 // pairs yields the resources whose names have a prefix, each with its version in the fallback or nil.
@@ -116,14 +117,22 @@ func identifiesClients(policy *fsmpb.Resource) bool {
 // digests identifies the protected parts of a resource.
 type digests map[[sha256.Size]byte]bool
 
-// protectsMore reports whether a generated resource has a protected part that the fallback lacks.
-func protectsMore(r, fallback *fsm.Revision, url string, protected func(body []byte) digests) bool {
+// protectsMore reports whether a generated resource has a protected part that the fallback lacks. The parts
+// are the items of a repeated field.
+func protectsMore(r, fallback *fsm.Revision, url string, field protowire.Number, protected func(items [][]byte) digests) bool {
 	for res, old := range pairs(r, fallback, url, fsm.GeneratedPrefix) {
 		if !differ(res, old) {
 			continue
 		}
-		before := protected(old.GetBody())
-		for part := range protected(res.GetBody()) {
+		// The fallback has the unchanged items, so only the others are decoded.
+		oldItems := encoded.All(old.GetBody(), field)
+		_, added := ChangedItems(oldItems, encoded.All(res.GetBody(), field))
+		candidates := protected(added)
+		if len(candidates) == 0 {
+			continue
+		}
+		before := protected(oldItems)
+		for part := range candidates {
 			if !before[part] {
 				return true
 			}
@@ -134,11 +143,11 @@ func protectsMore(r, fallback *fsm.Revision, url string, protected func(body []b
 
 // protectedHosts identifies each virtual host that has a protected route by the matches and policies of
 // all its routes, since narrowing an open route passes requests to a protected one.
-func protectedHosts(body []byte) digests {
-	var table routev3.RouteConfiguration
-	_ = proto.Unmarshal(body, &table) // the translator has encoded it
+func protectedHosts(hosts [][]byte) digests {
 	out := digests{}
-	for _, host := range table.GetVirtualHosts() {
+	for _, body := range hosts {
+		var host routev3.VirtualHost
+		_ = proto.Unmarshal(body, &host) // the translator has encoded it
 		if !slices.ContainsFunc(host.GetRoutes(), isProtected) {
 			continue
 		}
@@ -160,11 +169,11 @@ func isProtected(route *routev3.Route) bool {
 
 // protectedChains identifies the filter chains for TCP and TLS that have address rules, or that have no
 // filters, as with an invalid policy.
-func protectedChains(body []byte) digests {
-	var listener listenerv3.Listener
-	_ = proto.Unmarshal(body, &listener) // the translator has encoded it
+func protectedChains(chains [][]byte) digests {
 	out := digests{}
-	for _, chain := range listener.GetFilterChains() {
+	for _, body := range chains {
+		var chain listenerv3.FilterChain
+		_ = proto.Unmarshal(body, &chain) // the translator has encoded it
 		first := chain.GetFilters()[:min(len(chain.GetFilters()), 1)]
 		if len(first) == 0 || first[0].GetName() == generated.AuthorizationFilter {
 			protection := &listenerv3.FilterChain{FilterChainMatch: chain.GetFilterChainMatch(), Filters: first}

@@ -27,6 +27,9 @@ type Host struct {
 func (r *Reader) Hosts(t *Table) iter.Seq[Host] {
 	return func(yield func(Host) bool) {
 		for body := range encoded.Values(t.Body, encoded.TableHosts) {
+			if t.Generated && r.focus.omitsHost(body) {
+				continue
+			}
 			if r.err != nil || !yield(Host{Body: body, Generated: t.Generated, entrance: t.Entrance}) {
 				return
 			}

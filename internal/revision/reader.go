@@ -12,6 +12,8 @@
 // Everything above a rule stays encoded, and refers to the revision's bytes, which must not be modified.
 // A chain or table that cannot be followed has the reason in its Err.
 //
+// A reader with a [Focus] skips the sites that a change cannot affect.
+//
 // Nothing is cached: a large resource is joined from its chunks for as long as a caller refers to it.
 // A Reader is for one goroutine, but any number of them may read the same revision.
 package revision
@@ -43,6 +45,8 @@ type Reader struct {
 	revision *fsm.Revision
 	limit    func(bytes int) error
 	err      error
+	// focus is nil unless the reader skips sites.
+	focus *Focus
 	// ourSource is the latest encoded ConfigSource that [Reader.fromUs] has accepted, or nil. Thousands of
 	// filter chains have the same one.
 	ourSource []byte

@@ -51,20 +51,31 @@ type entry struct {
 
 func (e entry) size() int { return 256 + e.list.Bytes }
 
-// reusableFor returns the sites of the entry, which may be empty, if another revision has the same.
-// That is so after a change of backends, since sites only name their clusters. Streams also read them.
-func (e entry) reusableFor(rev *fsm.Revision) *explain.SiteList {
+// sitesOf returns the sites of another revision, and reuses those of the entry, which may be empty.
+func (e entry) sitesOf(ctx context.Context, fleet explain.Fleet) (*explain.SiteList, error) {
 	earlier := e.revision.Value()
-	if earlier == nil || e.list.Truncated || len(e.list.Streams) > 0 {
-		return nil
+	switch {
+	case earlier == nil:
+		return explain.Sites(ctx, fleet)
+	case e.hasSameSites(earlier, fleet.Revision):
+		return e.list.SiteList, nil
+	}
+	return explain.SitesAfter(ctx, fleet, earlier, e.list.SiteList)
+}
+
+// hasSameSites reports whether a revision certainly has the sites of the entry's own. That is so after a
+// change of backends, since sites only name their clusters. Streams also read them.
+func (e entry) hasSameSites(earlier, rev *fsm.Revision) bool {
+	if e.list.Truncated || len(e.list.Streams) > 0 {
+		return false
 	}
 	unread := []string{fsm.TypeCluster, fsm.TypeDocument, fsm.TypeTranslationInputs}
 	for _, change := range fsm.Diff(earlier, rev) {
 		if change.GetOp() != fsmpb.Change_UPDATED || !slices.Contains(unread, change.GetTypeUrl()) {
-			return nil
+			return false
 		}
 	}
-	return e.list.SiteList
+	return true
 }
 
 // NewCache returns an empty cache.
@@ -83,12 +94,9 @@ func (c *Cache) Get(ctx context.Context, tenant, name string, fleet explain.Flee
 	if ok && e.revision == revision {
 		return e.list, nil
 	}
-	list := e.reusableFor(fleet.Revision)
-	if list == nil {
-		var err error
-		if list, err = explain.Sites(ctx, fleet); err != nil {
-			return nil, err
-		}
+	list, err := e.sitesOf(ctx, fleet)
+	if err != nil {
+		return nil, err
 	}
 	e = entry{revision, &List{SiteList: list, comparisons: c.comparisons, revertible: map[uint64]bool{}}}
 	c.mu.Lock()

@@ -65,11 +65,12 @@ type host struct {
 	inMaintenance bool
 }
 
-func newConfig(f Fleet) *config {
+// newConfig reads the sites in a focus, which may be nil.
+func newConfig(f Fleet, focus *revision.Focus) *config {
 	c := &config{Fleet: f, bySite: map[string][]*host{}, clusters: map[string]*cluster{}}
 	c.accessFilters = map[*revision.Chain]bool{}
 	c.sockets = map[uint32][]*corev3.SocketAddress{}
-	c.reader = revision.NewReader(f.Revision, c.charge)
+	c.reader = revision.NewReader(f.Revision, c.charge).WithFocus(focus)
 	for l := range c.reader.Listeners() {
 		// The gRPC clients that use an API listener connect to the backends themselves.
 		if l.IsRepetition() || l.Settings.GetApiListener() != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/probe"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // MaxRequests is the number of backend addresses that one write has probed, including the previous
@@ -102,8 +103,12 @@ func forRules(change Change, limit int, wanted func(probe.Rule) bool) *Plan {
 	if !mayMatter {
 		return nil
 	}
-	before := newConfig(change.Before)
-	after := newConfig(change.After)
+	var focus *revision.Focus
+	if len(change.Services) == 0 { // a focus knows nothing of endpoints
+		focus = revision.FocusOn(change.Before.Revision, change.After.Revision)
+	}
+	before := newConfig(change.Before, focus)
+	after := newConfig(change.After, focus)
 	after.changedSecrets = changedSecrets(change)
 	p := newPlan(change.After, limit)
 	for _, h := range touchedHosts(before, after, changed) {

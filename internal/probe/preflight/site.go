@@ -19,7 +19,7 @@ var ErrNoSite = errors.New("the fleet does not serve the site")
 // ForSite plans requests to the present backends and authorization servers of a site. It returns nil
 // if the site has none that can be probed.
 func ForSite(f Fleet, site string) (*Plan, error) {
-	c := newConfig(f)
+	c := newConfig(f, nil)
 	if len(c.bySite[site]) == 0 {
 		return nil, ErrNoSite
 	}

@@ -68,6 +68,8 @@ type Site struct {
 	// Maintenance is set if the site responds to every path with its maintenance page.
 	Maintenance bool
 
+	// bytes is the site's share of [SiteList.Bytes].
+	bytes int
 	// otherURLs do not forward requests. They are usually redirects to one of URLs.
 	otherURLs, otherRouteConfigs []string
 	// clientCAs has an item for each of Listeners, and otherClientCAs for each of OtherListeners. The item
@@ -89,24 +91,77 @@ func Sites(ctx context.Context, fleet Fleet) (*SiteList, error) {
 	if fleet.Revision == nil {
 		return &SiteList{}, nil
 	}
+	list, err := sitesIn(ctx, fleet, nil)
+	if err != nil {
+		return nil, err
+	}
+	list.markShared()
+	return list, nil
+}
+
+// SitesAfter is like [Sites], but takes the sites that cannot have changed from the list of an earlier
+// revision of the fleet.
+func SitesAfter(ctx context.Context, fleet Fleet, earlier *fsm.Revision, known *SiteList) (*SiteList, error) {
+	focus := revision.FocusOn(earlier, fleet.Revision)
+	if focus == nil || known.Truncated {
+		return Sites(ctx, fleet)
+	}
+	list, err := sitesIn(ctx, fleet, focus)
+	if err != nil {
+		return nil, err
+	}
+	changed := list.Sites
+	list.Sites = make([]*Site, 0, len(known.Sites)+len(changed))
+	for _, site := range known.Sites {
+		if !focus.Omits(site.Host) {
+			continue
+		}
+		for len(changed) > 0 && changed[0].Host < site.Host {
+			list.Sites = append(list.Sites, changed[0])
+			changed = changed[1:]
+		}
+		list.Sites = append(list.Sites, site)
+		list.Bytes += site.bytes
+	}
+	list.Sites = append(list.Sites, changed...)
+	if list.Truncated || list.Bytes > maxDecodedBytes {
+		return Sites(ctx, fleet)
+	}
+	list.markShared()
+	return list, nil
+}
+
+// sitesIn lists the sites in a focus, which may be nil. It does not set [Site.Shared].
+func sitesIn(ctx context.Context, fleet Fleet, focus *revision.Focus) (*SiteList, error) {
 	m := newMapper(ctx, fleet, MapQuery{})
+	m.reader.WithFocus(focus)
 	m.sites = map[string]*Site{}
 	if err := m.addListeners(); err != nil {
 		return nil, err
 	}
-	out, users := &SiteList{Streams: m.streams, Truncated: m.out.Truncated, Bytes: m.bytes}, map[string]*Site{}
+	list := &SiteList{Streams: m.streams, Truncated: m.out.Truncated, Bytes: m.bytes}
 	for _, host := range slices.Sorted(maps.Keys(m.sites)) {
-		site := m.sites[host]
-		site.finish()
-		for _, name := range site.Statistics {
-			if other := users[name]; other != nil {
-				site.Shared, other.Shared = true, true
-			}
-			users[name] = site
-		}
-		out.Sites = append(out.Sites, site)
+		m.sites[host].finish()
+		list.Sites = append(list.Sites, m.sites[host])
 	}
-	return out, nil
+	return list, nil
+}
+
+// markShared sets [Site.Shared]. It replaces the sites that change, because other lists may have them too.
+func (l *SiteList) markShared() {
+	users := make(map[string]int, len(l.Sites))
+	for _, site := range l.Sites {
+		for _, name := range site.Statistics {
+			users[name]++
+		}
+	}
+	for i, site := range l.Sites {
+		isShared := slices.ContainsFunc(site.Statistics, func(name string) bool { return users[name] > 1 })
+		if isShared != site.Shared {
+			l.Sites[i] = new(*site)
+			l.Sites[i].Shared = isShared
+		}
+	}
 }
 
 // addSites adds a virtual host to the site of each of its domains.
@@ -167,6 +222,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, sourc
 			site = &Site{Host: host, Logged: true}
 			m.sites[host] = site
 		}
+		site.bytes += cost + len(source.Body)
 		site.Generated = site.Generated || source.Generated
 		site.Maintenance = site.Maintenance || maintenance
 		site.Rules, site.Policies = append(site.Rules, rules...), slices.AppendSeq(site.Policies, maps.Keys(policies))

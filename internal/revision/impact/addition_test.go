@@ -19,7 +19,7 @@ func TestNewSiteRemovesNothing(t *testing.T) {
 		for i := range 40 {
 			sites = append(sites, fmt.Sprintf(`s%d.test targets: ["10.0.0.5:80"]`, i)+tls)
 		}
-		sites = append(sites, `*.other.test targets: ["10.0.0.5:80"], allow: [10.0.0.0/8]`+plain)
+		sites = append(sites, `*.other.test targets: ["10.0.0.5:80"], allow: [10.0.0.0/8]`+tls)
 		before := revisionWith(t, in, sites...)
 		after := revisionWith(t, in, append(sites, `s8a.test targets: ["10.0.0.6:80"]`+tls)...)
 		if MayRemove(before, after) || !MayRemove(after, before) {

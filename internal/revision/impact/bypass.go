@@ -11,6 +11,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/envoy/encoded"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // Fields of RouteAction.
@@ -27,7 +28,7 @@ func NewBypasses(before, after *fsm.Revision) (phrases []string) {
 	if !mayRewrite(after) {
 		return nil
 	}
-	c := newComparison(changesBetween(before, after)).index(before, after)
+	c := newComparison(changesBetween(before, after), revision.FocusOn(before, after)).index(before, after)
 	f := &bypassFinder{lossFinder: c.newLossFinder(), rewrites: map[string]*regexp.Regexp{}}
 	pair(c.before.hosts, c.after.hosts, func(old, now *host) {
 		if now == nil || !hasRewrite(now.Body) {

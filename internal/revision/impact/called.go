@@ -1,6 +1,7 @@
 package impact
 
 import (
+	"bytes"
 	"maps"
 	"slices"
 	"strings"
@@ -19,8 +20,9 @@ func (c *comparison) findCalledClusters() {
 	if c.changed[fsm.TypeCluster] == nil || c.Truncated {
 		return
 	}
-	text := c.before.searchableText()
-	for _, name := range slices.Sorted(maps.Keys(c.changed[fsm.TypeCluster])) {
+	clusters := slices.Sorted(maps.Keys(c.changed[fsm.TypeCluster]))
+	text := c.before.searchableText(clusters)
+	for _, name := range clusters {
 		if c.charge(len(text)/searchRatio) && mentions(text, name) {
 			c.called = append(c.called, name)
 		}
@@ -28,7 +30,12 @@ func (c *comparison) findCalledClusters() {
 }
 
 // searchableText returns the encoded settings of a revision, without its backends and its other names.
-func (x *index) searchableText() string {
+// It may leave out the resources that contain none of the clusters.
+func (x *index) searchableText(clusters []string) string {
+	isIrrelevant := func(body []byte) bool {
+		isIn := func(name string) bool { return bytes.Contains(body, []byte(name)) }
+		return x.focus != nil && !slices.ContainsFunc(clusters, isIn) // without a focus, they may be thousands
+	}
 	t := &settingsText{seen: map[string]bool{}}
 	for _, l := range x.listeners.items {
 		t.WriteString(l.settings)
@@ -44,6 +51,7 @@ func (x *index) searchableText() string {
 			body := res.GetBody()
 			switch {
 			case revision.IsDiscoveredManager(x.revision, url, res.GetName()): // its chain has it
+			case isIrrelevant(body):
 			case url == fsm.TypeRoute:
 				t.addTable(body)
 			case url == fsm.TypeCluster:

@@ -43,6 +43,8 @@ type comparison struct {
 	// unchanged has the parts of listeners and route configurations that the index omits. It is nil
 	// except in MayRemove.
 	unchanged map[resourceID]ends
+	// focus omits the sites that the change cannot affect. It may be nil.
+	focus *revision.Focus
 	// called has the changed clusters that are more than a backend, such as an authorization server.
 	called []string
 	chains map[[2]*revision.Chain]differences
@@ -57,7 +59,18 @@ func Compare(before, after *fsm.Revision) Diff {
 	if len(changes) == 0 {
 		return Diff{}
 	}
-	return newComparison(changes).index(before, after).diff(changes)
+	return compare(before, after, changes, revision.FocusOn(before, after)).Diff
+}
+
+// compare returns the finished comparison of the sites in a focus, which may be nil.
+func compare(before, after *fsm.Revision, changes []*fsmpb.Change, focus *revision.Focus) *comparison {
+	c := newComparison(changes, focus).index(before, after)
+	c.findCalledClusters()
+	if c.called != nil && focus != nil { // any site may depend on those
+		return compare(before, after, changes, nil)
+	}
+	c.findDifferences(changes)
+	return c
 }
 
 // changesBetween omits discovered managers, which are compared as parts of their listeners.
@@ -71,8 +84,8 @@ func changesBetween(before, after *fsm.Revision) []*fsmpb.Change {
 	})
 }
 
-func newComparison(changes []*fsmpb.Change) *comparison {
-	c := &comparison{changed: map[string]map[string]bool{}, chains: map[[2]*revision.Chain]differences{}}
+func newComparison(changes []*fsmpb.Change, focus *revision.Focus) *comparison {
+	c := &comparison{focus: focus, changed: map[string]map[string]bool{}, chains: map[[2]*revision.Chain]differences{}}
 	for _, change := range changes {
 		if c.changed[change.GetTypeUrl()] == nil {
 			c.changed[change.GetTypeUrl()] = map[string]bool{}
@@ -87,8 +100,7 @@ func (c *comparison) index(before, after *fsm.Revision) *comparison {
 	return c
 }
 
-func (c *comparison) diff(changes []*fsmpb.Change) Diff {
-	c.findCalledClusters()
+func (c *comparison) findDifferences(changes []*fsmpb.Change) {
 	c.compareSites()
 	pair(c.before.listeners, c.after.listeners, c.checkListeners)
 	c.checkResources(changes)
@@ -100,7 +112,6 @@ func (c *comparison) diff(changes []*fsmpb.Change) Diff {
 	for _, r := range c.rules {
 		c.Changes = append(c.Changes, r.Change)
 	}
-	return c.Diff
 }
 
 // charge announces work, and reports whether it may be done.

@@ -73,8 +73,24 @@ func revisionOf(t testing.TB, steps ...string) *fsm.Revision {
 // revisionWith is like revisionOf, for a fleet with the features in an input.
 func revisionWith(t testing.TB, in gateway.Input, steps ...string) *fsm.Revision {
 	t.Helper()
-	var resources []*fsmpb.Resource
-	stored, documents := map[string][]byte{}, map[string]*document.Document{}
+	return newFleet().with(t, steps...).revision(t, in)
+}
+
+// fleet has raw resources and documents. It is immutable.
+type fleet struct {
+	resources []*fsmpb.Resource
+	stored    map[string][]byte
+	documents map[string]*document.Document
+}
+
+func newFleet() fleet {
+	return fleet{stored: map[string][]byte{}, documents: map[string]*document.Document{}}
+}
+
+// with returns the fleet after some steps; see revisionOf.
+func (f fleet) with(t testing.TB, steps ...string) fleet {
+	t.Helper()
+	resources, stored, documents := slices.Clone(f.resources), maps.Clone(f.stored), maps.Clone(f.documents)
 	put := func(raw []byte) {
 		doc, errs := validator().Admit(t.Context(), raw)
 		if doc == nil {
@@ -114,12 +130,18 @@ func revisionWith(t testing.TB, in gateway.Input, steps ...string) *fsm.Revision
 			}
 		}
 	}
-	for id, body := range stored {
+	return fleet{resources, stored, documents}
+}
+
+func (f fleet) revision(t testing.TB, in gateway.Input) *fsm.Revision {
+	t.Helper()
+	resources := slices.Clone(f.resources)
+	for id, body := range f.stored {
 		sum := sha256.Sum256(body)
 		resources = append(resources, &fsmpb.Resource{TypeUrl: fsm.TypeDocument, Name: id, Hash: sum[:16]})
 	}
 	in.Environment, in.Validator = environment{}, validator()
-	in.Documents = slices.Collect(maps.Values(documents))
+	in.Documents = slices.Collect(maps.Values(f.documents))
 	result, err := new(gateway.Translator).Translate(t.Context(), in)
 	must(t, err)
 	return fsm.NewRevision(&fsmpb.Revision{}, append(resources, result.Resources...))

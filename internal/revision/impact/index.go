@@ -72,7 +72,7 @@ func (c *comparison) newIndex(rev *fsm.Revision) *index {
 	x := &index{
 		comparison:    c,
 		revision:      rev,
-		reader:        revision.NewReader(rev, c.limit),
+		reader:        revision.NewReader(rev, c.limit).WithFocus(c.focus),
 		sites:         map[string]bool{},
 		followed:      map[resourceID]bool{},
 		backends:      map[string]bool{},

@@ -43,10 +43,14 @@ type Loss struct {
 // whose protection has other values, or whose login is replaced by another kind of login.
 func LostProtections(before, after *fsm.Revision) Losses {
 	changes := changesBetween(before, after)
-	if !mayRemove(before, after, changes) {
+	if !slices.ContainsFunc(changes, mayChangeProtection) {
 		return Losses{}
 	}
-	return newComparison(changes).index(before, after).losses()
+	focus := revision.FocusOn(before, after)
+	if focus == nil && !mayRemoveWithoutFocus(before, after, changes) {
+		return Losses{}
+	}
+	return newComparison(changes, focus).index(before, after).losses()
 }
 
 // CompareWithLosses returns the results of [Compare] and [LostProtections], and indexes the revisions
@@ -56,8 +60,8 @@ func CompareWithLosses(before, after *fsm.Revision) (Diff, Losses) {
 	if len(changes) == 0 {
 		return Diff{}, Losses{}
 	}
-	c := newComparison(changes).index(before, after)
-	diff := c.diff(changes)
+	c := compare(before, after, changes, revision.FocusOn(before, after))
+	diff := c.Diff
 	if !slices.ContainsFunc(changes, mayChangeProtection) {
 		return diff, Losses{}
 	}

@@ -1,6 +1,10 @@
 package impact
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
+)
 
 func (x *index) targetsOf(rules ...*rule) (out []string) {
 	for _, r := range rules {
@@ -28,14 +32,58 @@ func (c *comparison) markDeletedSites() {
 	}
 }
 
-// addPeers decodes only the hosts that use an old backend which still lacks peers.
+// addPeers gives each changed rule some unchanged ones that use its old backends.
 func (c *comparison) addPeers() {
-	wanted, peers := map[string]bool{}, map[string][]Peer{}
+	wanted := map[string]bool{}
 	for _, r := range c.rules {
 		for _, target := range c.before.targetsOf(r.old...) {
 			wanted[target] = true
 		}
 	}
+	if len(wanted) == 0 {
+		return
+	}
+	peers := c.withUsersOf(wanted).findPeers(wanted)
+	for _, r := range c.rules {
+		for _, target := range c.before.targetsOf(r.old...) {
+			for _, p := range peers[target] {
+				// Shared statistics would show the changed rule's own failures.
+				if !slices.Contains(r.Old.Stats, p.Old.Stats[0]) && (r.New == nil || !slices.Contains(r.New.Stats, p.New.Stats[0])) {
+					r.Peers = addPeer(r.Peers, p)
+				}
+			}
+		}
+	}
+}
+
+// withUsersOf returns a comparison that also has the first omitted sites that use each of some targets.
+func (c *comparison) withUsersOf(targets map[string]bool) *comparison {
+	var sites []string
+	users := map[string][]string{}
+	for site, h := range c.focus.Omitted() {
+		if encoded.First(h.Body, encoded.HostRoutes, encoded.RouteStats) == nil { // a peer needs statistics
+			continue
+		}
+		for _, cluster := range h.Clusters() {
+			for _, target := range c.before.targets(string(cluster)) {
+				if targets[target] && len(users[target]) < maxPeers && !slices.Contains(users[target], site) {
+					users[target] = append(users[target], site)
+					sites = append(sites, site)
+				}
+			}
+		}
+	}
+	if sites == nil {
+		return c
+	}
+	wider := newComparison(nil, c.focus.With(sites))
+	wider.changed = c.changed
+	return wider.index(c.before.revision, c.after.revision)
+}
+
+// findPeers decodes only the hosts that use a wanted target which still lacks peers.
+func (c *comparison) findPeers(wanted map[string]bool) map[string][]Peer {
+	peers := map[string][]Peer{}
 	lacksPeers := func(cluster []byte) bool {
 		return slices.ContainsFunc(c.before.targets(string(cluster)), func(t string) bool { return wanted[t] && len(peers[t]) < maxPeers })
 	}
@@ -51,16 +99,7 @@ func (c *comparison) addPeers() {
 			}
 		})
 	})
-	for _, r := range c.rules {
-		for _, target := range c.before.targetsOf(r.old...) {
-			for _, p := range peers[target] {
-				// Shared statistics would show the changed rule's own failures.
-				if !slices.Contains(r.Old.Stats, p.Old.Stats[0]) && (r.New == nil || !slices.Contains(r.New.Stats, p.New.Stats[0])) {
-					r.Peers = addPeer(r.Peers, p)
-				}
-			}
-		}
-	}
+	return peers
 }
 
 func addPeer(peers []Peer, p Peer) []Peer {

@@ -15,29 +15,43 @@ import (
 // MayRemove reports whether a change may remove a rule or a protection. If it reports false, [Compare]
 // has no removed rule, and [LostProtections] no loss.
 //
-// It is much cheaper than those in a large fleet, because it leaves the unchanged filter chains and
-// virtual hosts out of its index. So it cannot follow requests to another host, and reports true
-// whenever they might move. A new site moves no HTTP request, unless an existing host matches its name.
+// It is cheaper than those, and may report true although nothing is removed.
 func MayRemove(before, after *fsm.Revision) bool {
-	return mayRemove(before, after, changesBetween(before, after))
+	changes := changesBetween(before, after)
+	if !slices.ContainsFunc(changes, mayChangeProtection) {
+		return false
+	}
+	focus := revision.FocusOn(before, after)
+	if focus == nil {
+		return mayRemoveWithoutFocus(before, after, changes)
+	}
+	return newComparison(changes, focus).index(before, after).removes(func(_, now *host) bool { return now == nil })
 }
 
-func mayRemove(before, after *fsm.Revision, changes []*fsmpb.Change) bool {
+// mayRemoveWithoutFocus leaves the unchanged filter chains and virtual hosts out of its index. So it
+// cannot follow requests to another host, and reports true whenever they might move. A new site moves no
+// HTTP request, unless an existing host matches its name.
+func mayRemoveWithoutFocus(before, after *fsm.Revision, changes []*fsmpb.Change) bool {
 	changes = slices.DeleteFunc(slices.Clone(changes), func(change *fsmpb.Change) bool { return !mayChangeProtection(change) })
 	if len(changes) == 0 || before.Len(fsm.TypeListener) == 0 || onlyAddsSites(before, after, changes) {
 		return false
 	}
-	c := newComparison(changes)
+	c := newComparison(changes, nil)
 	c.unchanged = map[resourceID]ends{}
 	for _, change := range changes {
 		if !c.findUnchangedParts(before, after, change) {
 			return true
 		}
 	}
-	c.index(before, after)
+	return c.index(before, after).removes(func(old, now *host) bool { return !isSameHost(old, now) })
+}
+
+// removes reports whether a host loses a rule or a protection, or is suspect. isSuspect gets nil for a
+// missing version, and must report true for a removed host.
+func (c *comparison) removes(isSuspect func(old, now *host) bool) bool {
 	suspect := false
 	pair(c.before.hosts, c.after.hosts, func(old, now *host) {
-		suspect = suspect || !isSameHost(old, now) || c.losesRule(old, now)
+		suspect = suspect || isSuspect(old, now) || old != nil && c.losesRule(old, now)
 	})
 	if suspect {
 		return true
@@ -48,8 +62,11 @@ func mayRemove(before, after *fsm.Revision, changes []*fsmpb.Change) bool {
 
 // RemovedSites returns the sorted names of the sites that only the first revision has. A site for TCP or
 // TLS connections is named by its server name, if it has one, and its port.
-func RemovedSites(before, after *fsm.Revision) (removed []string) {
-	c := newComparison(nil).index(before, after)
+func RemovedSites(before, after *fsm.Revision) []string {
+	return newComparison(nil, revision.FocusOn(before, after)).index(before, after).removedSites()
+}
+
+func (c *comparison) removedSites() (removed []string) {
 	if c.Truncated {
 		return nil
 	}

@@ -1,0 +1,133 @@
+package revision
+
+import (
+	"bytes"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/envoy/encoded"
+	"github.com/org/envoy-control-plane/internal/envoy/names"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
+)
+
+// Focus leaves out the sites that a change cannot affect, so that comparing two revisions decodes only
+// the others. A nil Focus omits nothing. A Focus is immutable.
+//
+// A site is omitted with all its filter chains and virtual hosts, or not at all. An omitted site:
+//
+//   - has an exact name, and only generated virtual hosts, which serve no other name;
+//   - has only chains that route HTTP for this name alone, and lead to no other site;
+//   - has the same virtual hosts, behind the same chains and table settings, in both revisions;
+//   - contains the name of no changed cluster in any of these.
+//
+// Wildcards are never omitted, so the requests of the remaining sites move as in the whole revisions.
+type Focus struct {
+	// kept has the names that are not omitted, including wildcards.
+	kept map[string]bool
+	// hosts has the generated virtual hosts of the earlier revision, in the order of a Reader.
+	hosts []siteHost
+}
+
+// siteHost is a generated virtual host that serves one site.
+type siteHost struct {
+	site string
+	body []byte
+}
+
+// Omits reports whether a site, which is a result of [Host.Site], is left out.
+func (f *Focus) Omits(site string) bool {
+	return f != nil && !f.kept[site] && isExactName(site)
+}
+
+func isExactName(site string) bool {
+	return site != "" && site[0] != ':' && !strings.Contains(site, "*")
+}
+
+// Omitted yields the virtual hosts that are left out with their sites, in the order of a [Reader].
+func (f *Focus) Omitted() iter.Seq2[string, Host] {
+	return func(yield func(string, Host) bool) {
+		if f == nil {
+			return
+		}
+		for _, h := range f.hosts {
+			if f.Omits(h.site) && !yield(h.site, Host{Body: h.body, Generated: true}) {
+				return
+			}
+		}
+	}
+}
+
+// With returns a focus that keeps some more sites.
+func (f *Focus) With(sites []string) *Focus {
+	wider := &Focus{kept: maps.Clone(f.kept), hosts: f.hosts}
+	for _, site := range sites {
+		wider.kept[site] = true
+	}
+	return wider
+}
+
+// WithFocus makes the reader skip the omitted sites, and returns it. Its revision must be one of the
+// two that the focus, which may be nil, was made for.
+func (r *Reader) WithFocus(f *Focus) *Reader {
+	r.focus = f
+	return r
+}
+
+// omitsHost reports whether a generated virtual host is left out. Its first domain decides, since the
+// sites that share a host are all kept.
+func (f *Focus) omitsHost(body []byte) bool {
+	return f != nil && f.Omits(names.Site(string(encoded.First(body, encoded.HostDomains)))) && !isMisdirected(body)
+}
+
+// isMisdirected reports whether a generated virtual host only rejects the names of other sites.
+func isMisdirected(host []byte) bool {
+	return string(encoded.First(host, encoded.HostName)) == generated.MisdirectedHost
+}
+
+// withoutOmittedChains returns the stored body of a generated listener with only the chains to read.
+func (f *Focus) withoutOmittedChains(listener []byte) (out []byte) {
+	for number, field := range encoded.Fields(listener) {
+		if number == encoded.ListenerChains {
+			name := encoded.First(field, number, encoded.ChainMatch, encoded.MatchServerNames)
+			if f.Omits(strings.ToLower(string(name))) {
+				continue
+			}
+		}
+		out = append(out, field...)
+	}
+	return out
+}
+
+// ChangedItems returns the items of a repeated field that only the old message has, and those that only
+// the new one has. It ignores their order.
+func ChangedItems(old, now [][]byte) (removed, added [][]byte) {
+	for len(old) > 0 && len(now) > 0 && bytes.Equal(old[0], now[0]) {
+		old, now = old[1:], now[1:]
+	}
+	for len(old) > 0 && len(now) > 0 && bytes.Equal(old[len(old)-1], now[len(now)-1]) {
+		old, now = old[:len(old)-1], now[:len(now)-1]
+	}
+	old = slices.SortedFunc(slices.Values(old), bytes.Compare)
+	now = slices.SortedFunc(slices.Values(now), bytes.Compare)
+	for len(old) > 0 && len(now) > 0 {
+		switch order := bytes.Compare(old[0], now[0]); {
+		case order < 0:
+			removed = append(removed, old[0])
+			old = old[1:]
+		case order > 0:
+			added = append(added, now[0])
+			now = now[1:]
+		default:
+			old, now = old[1:], now[1:]
+		}
+	}
+	return append(removed, old...), append(added, now...)
+}
+
+func storedBody(rev *fsm.Revision, typeURL, name string) []byte {
+	res, _ := rev.Resource(typeURL, name)
+	return res.GetBody()
+}
