@@ -117,7 +117,8 @@ func (f *fleet) answer(q *trafficpb.Selection, now time.Time) *trafficpb.Fleet {
 // sumStreams sums the current reports and counts their proxies in out. Without a window, the sums are
 // rates. With one, they extend each report to now, because the history lacks that time.
 func (f *fleet) sumStreams(out *trafficpb.Fleet, w *window, now time.Time) map[*row]*total {
-	totals, proxies := map[*row]*total{}, make(map[string]bool, len(f.streams))
+	totals := map[*row]*total{}
+	f.queries++
 	for s := range f.streams {
 		if s.starting(now) {
 			out.Starting++
@@ -125,37 +126,45 @@ func (f *fleet) sumStreams(out *trafficpb.Fleet, w *window, now time.Time) map[*
 		if !s.current(now) {
 			continue
 		}
-		proxies[s.proxy] = true
+		s.countProxy(out)
 		out.IntervalSeconds = max(out.IntervalSeconds, s.interval.Seconds())
 		weight := 1 / s.interval.Seconds()
 		if w != nil {
 			weight *= w.secondsAfter(s.at)
 		}
-		for _, x := range s.summed {
-			if x.report != s.reports {
-				continue
-			}
-			t := x.row.total
+		d := s.digested()
+		values := d.values
+		for _, e := range d.entries {
+			t := e.row.total
 			if t == nil {
 				t = &total{}
-				x.row.total = t
-				totals[x.row] = t
+				e.row.total = t
+				totals[e.row] = t
 			}
-			addUsed(t.counters[:], x.counters[:], x.used.counters, float32(weight))
-			addUsed(t.latency[:], x.latency[:], x.used.latency, float32(weight))
+			values = addUsed(t.counters[:], values, e.used.counters, float32(weight))
+			values = addUsed(t.latency[:], values, e.used.latency, float32(weight))
+		}
+		for _, x := range d.troubled {
 			if x.hosts.anyUnhealthy() {
-				t.addHosts(&trafficpb.Hosts{Healthy: x.hosts.healthy, Total: x.hosts.expected()})
+				x.row.total.addHosts(&trafficpb.Hosts{Healthy: x.hosts.healthy, Total: x.hosts.expected()})
 			}
-			if n := x.sum(Responses5xx); n >= minEvents && ratio(n, x.requests()) >= failingShare {
-				t.addFailingProxies(1, s.proxy)
+			if x.mostlyFails() {
+				x.row.total.addFailingProxies(1, s.proxy.id)
 			}
 		}
 	}
 	for r := range totals {
 		r.total = nil
 	}
-	out.Reporting = uint32(len(proxies))
 	return totals
+}
+
+// countProxy counts the stream's proxy in out, unless the fleet's present query already has.
+func (s *Stream) countProxy(out *trafficpb.Fleet) {
+	if s.proxy.lastQuery != s.fleet.queries {
+		s.proxy.lastQuery = s.fleet.queries
+		out.Reporting++
+	}
 }
 
 // window is a range of history slots that ends now. The first slot may begin before the window, so it

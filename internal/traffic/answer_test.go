@@ -38,6 +38,47 @@ func TestSumStreamsEqualsThePlainSum(t *testing.T) {
 	}
 }
 
+// Streams share their rows, which remember a series. Each stream must still have the counts that it
+// would have alone, also if its reports come in several messages with queries between them.
+func TestInterleavedStreamsKeepTheirOwnSeries(t *testing.T) {
+	random := rand.New(rand.NewPCG(3, 4))
+	shared := newStore()
+	var together, alone []*Stream
+	for _, id := range []string{"a", "a", "b"} {
+		together = append(together, shared.Open("t", "f", id))
+		alone = append(alone, newStore().Open("t", "f", id))
+	}
+	sum := func(s *Stream, second int) (responses float32, reporting uint32) {
+		out := &trafficpb.Fleet{}
+		for _, total := range s.fleet.sumStreams(out, nil, at(second)) {
+			responses += total.counters[Responses2xx]
+		}
+		return responses, out.Reporting
+	}
+	for second := range 100 {
+		for range 1 + second/50 { // the later reports have two messages
+			var want float32
+			for _, i := range random.Perm(len(together)) {
+				x := of(fmt.Sprint(random.IntN(3)), Responses2xx, random.IntN(100))
+				report(together[i], second, x)
+				report(alone[i], second, x)
+				for _, series := range alone[i].series {
+					want += series.counters[Responses2xx]
+				}
+			}
+			if got, reporting := sum(together[0], second); second > 0 && (got != want || reporting != 2) {
+				t.Fatalf("report %d: %g responses of %d proxies, want %g of 2", second, got, reporting, want)
+			}
+		}
+	}
+	for _, s := range together {
+		s.Close()
+	}
+	if together[0].fleet.sweep(at(200)); len(together[0].fleet.proxies) > 0 {
+		t.Errorf("proxies without a stream are kept: %v", together[0].fleet.proxies)
+	}
+}
+
 // BenchmarkAnswer sums one node's third of 10,000 proxies, each with 20 busy sites.
 func BenchmarkAnswer(b *testing.B) {
 	store := newStore()

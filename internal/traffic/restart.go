@@ -1,6 +1,9 @@
 package traffic
 
-import "math"
+import (
+	"math"
+	"math/bits"
+)
 
 // restarts is what a series needs to notice that Envoy has recreated a counter.
 //
@@ -18,6 +21,14 @@ type restarts struct {
 	untimed float32
 }
 
+// timed returns the number of requests in the latest report's histogram.
+func (x *series) timed() (n float64) {
+	for used := x.used.latency; used != 0; used &= used - 1 {
+		n += float64(x.latency[bits.TrailingZeros32(used)])
+	}
+	return n
+}
+
 // endReport prepares for the next report. If the latest one was complete, the counters that it lacked
 // will restart from zero.
 func (x *series) endReport(complete bool) {
@@ -31,18 +42,18 @@ func (x *series) endReport(complete bool) {
 	}
 	// Envoy never times the 5xx responses that it generates itself.
 	begun := x.sum(Responses1xx, Responses2xx, Responses3xx, Responses4xx)
-	x.restarts = restarts{untimed: max(0, x.untimed+float32(begun-x.latency.count()))}
+	x.restarts = restarts{untimed: max(0, x.untimed+float32(begun-x.timed()))}
 }
 
 // recoverRestarts finds the status classes that have restarted without decreasing. If the row has had
 // more responses than were counted, it adds back the old totals that explain the difference best.
 func (s *Stream) recoverRestarts(r *row) {
-	x := s.series[r]
+	x := s.find(r)
 	if x == nil {
 		return
 	}
 	// Histograms are deltas, so a restart does not affect them.
-	expected := x.latency.count() - float64(x.untimed)
+	expected := x.timed() - float64(x.untimed)
 	if float64(x.totals[Attempts]) > 2*expected { // too many to have restarted unnoticed
 		expected = min(expected, x.started())
 	}

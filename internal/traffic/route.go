@@ -30,7 +30,8 @@ func (f *fleet) answerRoutes(q *trafficpb.Selection, now time.Time) *trafficpb.F
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	out := &trafficpb.Fleet{Truncated: now.Before(f.routesTruncatedUntil)}
-	length, proxies := time.Duration(min(q.GetWindowMs(), MaxWindow.Milliseconds()))*time.Millisecond, map[string]bool{}
+	length := time.Duration(min(q.GetWindowMs(), MaxWindow.Milliseconds())) * time.Millisecond
+	f.queries++
 	var lag, current time.Duration
 	for s := range f.streams {
 		if s.starting(now) {
@@ -38,13 +39,16 @@ func (f *fleet) answerRoutes(q *trafficpb.Selection, now time.Time) *trafficpb.F
 		}
 		if s.current(now) {
 			age := now.Sub(s.at)
-			proxies[s.proxy], length, lag, current = true, max(length, age+s.interval), lag+age, current+1
+			s.countProxy(out)
+			length = max(length, age+s.interval)
+			lag += age
+			current++
 		}
 	}
 	lag /= max(current, 1)
 	out.LagSeconds = lag.Seconds()
 	w := f.window(min(length, MaxWindow), now)
-	out.Reporting, out.Seconds = uint32(len(proxies)), max(0, w.seconds-lag.Seconds())
+	out.Seconds = max(0, w.seconds-lag.Seconds())
 	width := int(routeCounters)
 	if !q.GetBrief() {
 		width += len(Histogram{})

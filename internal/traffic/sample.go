@@ -1,9 +1,6 @@
 package traffic
 
-import (
-	"math/bits"
-	"slices"
-)
+import "slices"
 
 // Kind says what a name refers to. Nodes exchange these numbers, so only append.
 type Kind uint8
@@ -160,14 +157,6 @@ func (a *amounts) add(b *amounts, weight float64) {
 
 // usedAmounts has the bit sets of the amounts that are not zero. In one report, few are.
 type usedAmounts struct{ counters, latency uint32 }
-
-// addUsed is like addScaled, for the elements in a bit set.
-func addUsed(to, from []float32, used uint32, weight float32) {
-	for ; used != 0; used &= used - 1 {
-		i := bits.TrailingZeros32(used)
-		to[i] += from[i] * weight
-	}
-}
 
 // addScaled ignores the elements of from that only a newer node knows.
 func addScaled(to, from []float32, weight float64) {

@@ -67,6 +67,9 @@ type fleet struct {
 
 	mu      sync.Mutex // also guards the streams and rows
 	streams map[*Stream]struct{}
+	proxies map[string]*proxy
+	opened  uint64 // streams so far
+	queries uint64 // that have counted the proxies so far
 	rows    [kinds]map[string]*row
 	moves   journal.Moves
 	bytes   int64
@@ -75,6 +78,14 @@ type fleet struct {
 	lastError time.Time
 	// truncatedUntil is when the last report that exceeded a limit stops being current.
 	truncatedUntil, routesTruncatedUntil time.Time
+}
+
+// proxy is shared by the streams of one proxy, which overlap after a reconnect and during an upgrade.
+type proxy struct {
+	id      string
+	streams int
+	// lastQuery is the latest of fleet.queries that has counted the proxy.
+	lastQuery uint64
 }
 
 // row is a cluster, listener or route, shared by all of a fleet's streams.
@@ -96,6 +107,8 @@ type row struct {
 	reused     bool // the proxies' totals include the requests of another rule
 	// pending pairs up the host gauges during Stream.Add.
 	pending hostView
+	// recent is the series that a stream has used last, or nil. It saves most map lookups during Stream.Add.
+	recent *series
 	// total saves a map lookup for each series during fleet.sumStreams, and is nil otherwise.
 	total *total
 }
@@ -128,7 +141,7 @@ func NewStore(registry prometheus.Registerer) *Store {
 }
 
 // Open starts a stream of one Envoy process. The caller must close it.
-func (s *Store) Open(tenantName, fleetName, proxy string) *Stream {
+func (s *Store) Open(tenantName, fleetName, proxyID string) *Stream {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	key := fleetKey{tenantName, fleetName}
@@ -138,17 +151,24 @@ func (s *Store) Open(tenantName, fleetName, proxy string) *Stream {
 			s.tenants[tenantName] = &tenant{}
 		}
 		s.tenants[tenantName].fleets++
-		f = &fleet{store: s, tenant: s.tenants[tenantName], streams: map[*Stream]struct{}{}}
+		f = &fleet{store: s, tenant: s.tenants[tenantName], streams: map[*Stream]struct{}{}, proxies: map[string]*proxy{}}
 		for kind := range f.rows {
 			f.rows[kind] = map[string]*row{}
 		}
 		s.fleets[key] = f
 	}
-	stream := &Stream{fleet: f, proxy: proxy, series: map[*row]*series{}}
-	stream.journal = journal.Source{Journal: s.Journal, Tenant: tenantName, Fleet: fleetName, Proxy: proxy}
+	stream := &Stream{fleet: f, series: map[*row]*series{}}
+	stream.journal = journal.Source{Journal: s.Journal, Tenant: tenantName, Fleet: fleetName, Proxy: proxyID}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.streams[stream] = struct{}{}
+	f.opened++
+	stream.number = f.opened
+	if f.proxies[proxyID] == nil {
+		f.proxies[proxyID] = &proxy{id: proxyID}
+	}
+	stream.proxy = f.proxies[proxyID]
+	stream.proxy.streams++
 	return stream
 }
 

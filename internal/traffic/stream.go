@@ -16,10 +16,12 @@ const lateness = 3 * time.Second
 // Stream receives the reports of one Envoy process.
 type Stream struct {
 	fleet  *fleet
-	proxy  string
+	proxy  *proxy
+	number uint64 // unique in the fleet
 	series map[*row]*series
-	// summed lists the series other than routes. Queries read them all, which is slow in a map.
+	// summed lists the series other than routes. A digest reads them all, which is slow in a map.
 	summed []*series
+	digest digest
 
 	journal journal.Source
 	// revision is the proxy's at the start of the latest report's interval, or 0.
@@ -48,7 +50,8 @@ type Stream struct {
 // series is one stream's view of a row. It exists only if the row has counters or unhealthy hosts.
 type series struct {
 	row    *row
-	report int // the latest one that mentioned the row
+	stream uint64 // its number
+	report int    // the latest one that mentioned the row
 	used   usedAmounts
 	hosts  hostView
 	totals [counters]uint32 // an overflow looks like a reset
@@ -133,11 +136,15 @@ func (s *Stream) Add(samples []Sample, stamp int64, now time.Time) {
 		Incomplete: s.lossyRoutes || s.batched && s.reports <= 2,
 	}, now)
 	s.responses = nil
+	s.digest.valid = false
+	if !s.batched { // the report is complete, and its series are still in the CPU's cache
+		s.digested()
+	}
 }
 
 // noteUnanswered records whether the latest report has more requests than responses. r may be nil.
 func (s *Stream) noteUnanswered(r *row) {
-	if x := s.series[r]; x != nil && x.started() > x.responses() && !s.predates(r) {
+	if x := s.find(r); x != nil && x.started() > x.responses() && !s.predates(r) {
 		r.lastUnanswered = s.at.UnixNano()
 	}
 }
@@ -154,6 +161,9 @@ func (s *Stream) Close() {
 func (s *Stream) remove() {
 	s.fleet.release(len(s.series) * seriesBytes)
 	delete(s.fleet.streams, s)
+	if s.proxy.streams--; s.proxy.streams == 0 {
+		delete(s.fleet.proxies, s.proxy.id)
+	}
 }
 
 // expiry returns when the latest report stops being current.
@@ -187,7 +197,9 @@ func (s *Stream) beginReport(stamp int64, now time.Time) {
 		x.amounts, x.used = amounts{}, usedAmounts{}
 		x.hosts.excluded = 0
 		x.totals[GRPCErrors], x.grpcTotal = x.grpcTotal, 0
+		r.recent = x
 		if x.report != s.reports {
+			r.recent = nil
 			delete(s.series, r)
 			s.fleet.release(seriesBytes)
 		}
@@ -215,7 +227,7 @@ func (s *Stream) addHosts(samples []Sample) {
 	expiry := s.expiry()
 	for i, r := range rows {
 		view := &r.pending
-		if !view.allHealthy() || s.series[r] != nil {
+		if !view.allHealthy() || s.find(r) != nil {
 			x := s.seriesOf(r)
 			if x == nil {
 				continue
@@ -250,14 +262,23 @@ func (s *Stream) row(x *Sample) *row {
 	return r
 }
 
+// find returns the stream's series of a row, or nil. r may be nil.
+func (s *Stream) find(r *row) *series {
+	if r != nil && r.recent != nil && r.recent.stream == s.number {
+		return r.recent
+	}
+	return s.series[r]
+}
+
 // seriesOf returns nil if the memory limit is reached.
 func (s *Stream) seriesOf(r *row) *series {
-	x := s.series[r]
+	x := s.find(r)
 	if x == nil {
 		if !s.reserve(seriesBytes, r.route) {
 			return nil
 		}
-		x = &series{row: r, panicMode: panicMode{active: r.hostsUntil.IsZero()}} // a new cluster has never had a healthy host
+		x = &series{row: r, stream: s.number}
+		x.panicMode.active = r.hostsUntil.IsZero() // a new cluster has never had a healthy host
 		s.series[r] = x
 		if !r.route {
 			s.summed = append(s.summed, x)
