@@ -3,6 +3,7 @@ package rollup
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -121,4 +122,35 @@ func heap() int64 {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc)
+}
+
+// BenchmarkLiveReport takes a report of 20 busy clusters from each of one node's third of 10,000
+// proxies in turn, so that a stream's state is never in the CPU's cache. Nothing is stored.
+func BenchmarkLiveReport(b *testing.B) {
+	all := busyFlush(b, 20, 1)
+	var report metricsv3.StreamMetricsMessage
+	if err := proto.Unmarshal(all, &report); err != nil {
+		b.Fatal(err)
+	}
+	used := slices.DeleteFunc(report.EnvoyMetrics, func(f *dto.MetricFamily) bool {
+		var name liveName
+		return !name.parse([]byte(f.GetName())) || len(name.rest) > 0
+	})
+	for name, flush := range map[string][]byte{"all": all, "used": message(b, used...)} {
+		b.Run(name, func(b *testing.B) {
+			c := newCollector(b)
+			streams := make([]*Stream, 3333)
+			for i := range streams {
+				streams[i] = c.open(b, fmt.Sprint("proxy-", i))
+				streams[i].SkipStorage()
+			}
+			b.ReportAllocs()
+			for n := 0; b.Loop(); n++ {
+				now := noon.Add(time.Duration(n/len(streams)) * 10 * time.Second)
+				if _, err := streams[n%len(streams)].Take(flush, now); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
 }

@@ -72,9 +72,12 @@ func (f field) float() float64 {
 
 // One-byte tags of that layout.
 const (
+	tagFamily = messageFamily<<3 | byte(protowire.BytesType)
 	tagName   = familyName<<3 | byte(protowire.BytesType)
 	tagType   = familyType<<3 | byte(protowire.VarintType)
 	tagMetric = familyMetric<<3 | byte(protowire.BytesType)
+	tagLabel  = metricLabel<<3 | byte(protowire.BytesType)
+	tagDouble = counterValue<<3 | byte(protowire.Fixed64Type)
 	tagKey    = labelName<<3 | byte(protowire.BytesType)
 	tagValue  = labelValue<<3 | byte(protowire.BytesType)
 	tagBucket = histogramBucket<<3 | byte(protowire.BytesType)
@@ -90,16 +93,40 @@ func short(b []byte, tag byte) (value, rest []byte) {
 	return b[2 : 2+int(b[1])], b[2+int(b[1]):]
 }
 
+// medium is like short, for a field with fewer than 16 KiB.
+func medium(b []byte, tag byte) (value, rest []byte) {
+	if len(b) < 3 || b[0] != tag || b[1] < 0x80 || b[2] >= 0x80 {
+		return short(b, tag)
+	}
+	end := 3 + int(b[1]&0x7f) + int(b[2])<<7
+	if end > len(b) {
+		return nil, nil
+	}
+	return b[3:end], b[end:]
+}
+
+// nextWith returns the content of the first field that has the tag's number, and what follows it. rest
+// is nil if there is no such field.
+func nextWith(b []byte, tag byte) (value, rest []byte, err error) {
+	if value, rest := medium(b, tag); rest != nil {
+		return value, rest, nil
+	}
+	for len(b) > 0 {
+		f, rest, err := next(b)
+		if err != nil || f.number == protowire.Number(tag>>3) {
+			return f.bytes, rest, err
+		}
+		b = rest
+	}
+	return nil, nil, nil
+}
+
 // next returns the first field of a message, and the rest.
 func next(b []byte) (f field, rest []byte, err error) {
-	if len(b) > 0 && b[0]&0x87 == byte(protowire.BytesType) && b[0] >= 8 {
-		if value, rest := short(b, b[0]); rest != nil {
-			return field{number: protowire.Number(b[0] >> 3), wire: protowire.BytesType, bytes: value}, rest, nil
-		}
-	}
-	var n int
-	f.number, f.wire, n = protowire.ConsumeTag(b)
-	if n < 0 {
+	n := 1
+	if len(b) > 0 && b[0] >= 1<<3 && b[0] < 0x80 {
+		f.number, f.wire = protowire.Number(b[0]>>3), protowire.Type(b[0]&7)
+	} else if f.number, f.wire, n = protowire.ConsumeTag(b); n < 0 {
 		return f, nil, errMalformed
 	}
 	b = b[n:]
@@ -128,18 +155,23 @@ type family struct {
 	owner []byte
 }
 
-// readFamily reads the name and the type of a family. They may come after its metrics.
-func readFamily(b []byte) (out family, err error) {
+// read reads the name and the type of a family, which may come after its metrics. It returns a suffix
+// of b that has all metrics.
+func (out *family) read(b []byte) (metrics []byte, err error) {
+	*out = family{}
+	metrics = b
 	if name, rest := short(b, tagName); len(rest) > 2 && rest[0] == tagType && rest[1] < 0x80 {
-		out.name, out.kind, b = name, kind(rest[1]), rest[2:]
-		if _, rest := short(b, tagMetric); rest != nil {
+		out.name, out.kind = name, kind(rest[1])
+		metrics = rest[2:]
+		b = metrics
+		if _, rest := medium(b, tagMetric); rest != nil {
 			b = rest
 		}
 	}
 	for len(b) > 0 {
 		var f field
 		if f, b, err = next(b); err != nil {
-			return out, err
+			return nil, err
 		}
 		switch f.number {
 		case familyName:
@@ -148,11 +180,14 @@ func readFamily(b []byte) (out family, err error) {
 			out.kind = kind(min(f.bits, math.MaxUint8))
 		}
 	}
-	return out, nil
+	return metrics, nil
 }
 
 // readValue returns the value of a counter or gauge; 0 when it is absent.
 func readValue(b []byte) (v float64, err error) {
+	if len(b) == 9 && b[0] == tagDouble {
+		return math.Float64frombits(binary.LittleEndian.Uint64(b[1:])), nil
+	}
 	for len(b) > 0 {
 		var f field
 		if f, b, err = next(b); err != nil {

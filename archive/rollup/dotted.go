@@ -51,8 +51,8 @@ func (s *Stream) takeOrDefer(f family, encoded []byte, later []dottedFamily) ([]
 
 // learnClusters records the clusters with a dot in their names that a family shows to exist.
 func (s *Stream) learnClusters(f family, encoded []byte) error {
-	name, ok := parseLiveName(f.name)
-	if !ok || len(name.rest) == 0 || name.metric == byClass || name.metric.Dependent() {
+	var name liveName
+	if !name.parse(f.name) || len(name.rest) == 0 || name.metric == byClass || name.metric.Dependent() {
 		return nil
 	}
 	return eachField(encoded, func(metric field) error {

@@ -1,6 +1,7 @@
 package rollup
 
 import (
+	"bytes"
 	"encoding/json"
 	"math"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	metricsv3 "github.com/envoyproxy/go-control-plane/envoy/service/metrics/v3"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -52,6 +54,42 @@ func FuzzTake(f *testing.F) {
 					t.Fatal(r)
 				}
 			}
+		}
+	})
+}
+
+// FuzzNextWith compares the shortcuts for tags and lengths with the library.
+func FuzzNextWith(f *testing.F) {
+	for _, size := range []int{0, 127, 128, 16383, 16384} {
+		field := protowire.AppendBytes([]byte{tagMetric}, make([]byte, size))
+		f.Add(field)
+		f.Add(field[:len(field)-1])
+		f.Add(append([]byte{tagType, 1}, field...))
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		got, rest, err := nextWith(b, tagMetric)
+		for len(b) > 0 {
+			number, wire, n := protowire.ConsumeField(b)
+			if n < 0 {
+				if err == nil {
+					t.Fatalf("%x is accepted", b)
+				}
+				return
+			}
+			if number == familyMetric {
+				var want []byte
+				if _, _, tag := protowire.ConsumeTag(b); wire == protowire.BytesType {
+					want, _ = protowire.ConsumeBytes(b[tag:])
+				}
+				if rest == nil || !bytes.Equal(got, want) || !bytes.Equal(rest, b[n:]) {
+					t.Fatalf("%x: got %x and %x, %v", b, got, rest, err)
+				}
+				return
+			}
+			b = b[n:]
+		}
+		if rest != nil || err != nil {
+			t.Fatalf("a missing field gives %x and %x, %v", got, rest, err)
 		}
 	})
 }

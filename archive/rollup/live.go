@@ -13,8 +13,8 @@ import (
 // liveBatch collects the samples of one message for live traffic. Batches are pooled, because a
 // buffer per stream would hold on to the memory of each proxy's largest message.
 type liveBatch struct {
-	samples  []traffic.Sample
-	names    []byte // backs the names that are not contiguous in the message
+	samples  []traffic.Sample // zero beyond its length
+	names    []byte           // backs the names that are not contiguous in the message
 	stamp    int64
 	observed observations
 	// origins is set if the proxy has a cluster whose own name ends in ".internal" or ".external". Otherwise,
@@ -50,11 +50,14 @@ type liveName struct {
 	rest  []byte // with its leading dot
 }
 
-// parseLiveName reports whether live traffic uses a family.
-func parseLiveName(name []byte) (out liveName, ok bool) {
-	first := bytes.IndexByte(name, '.')
+// parse reads the name of a family, and reports whether live traffic uses that family.
+func (out *liveName) parse(name []byte) (ok bool) {
+	first := len("cluster")
+	if !bytes.HasPrefix(name, []byte("cluster.")) { // most families have that prefix
+		first = bytes.IndexByte(name, '.')
+	}
 	if first < 0 {
-		return out, false
+		return false
 	}
 	last := first
 	if bytes.IndexByte(name[first+1:], '.') >= 0 { // rare, and much faster than LastIndexByte
@@ -87,7 +90,7 @@ func parseLiveName(name []byte) (out liveName, ok bool) {
 	case "runtime":
 		out.metric, ok = traffic.RuntimeLoads, string(stat) == "load_success"
 	}
-	return out, ok
+	return ok
 }
 
 func routeMetric(stat []byte) (traffic.Metric, bool) {
@@ -232,9 +235,9 @@ func isInternal(kind traffic.Kind, name []byte) bool {
 }
 
 // addFamily adds the samples of an encoded family, if live traffic uses it.
-func (b *liveBatch) addFamily(f family, encoded []byte) error {
-	name, ok := parseLiveName(f.name)
-	if !ok {
+func (b *liveBatch) addFamily(f *family, encoded []byte) error {
+	var name liveName
+	if !name.parse(f.name) {
 		return b.admin.addFamily(f.name, encoded)
 	}
 	if b.room < 0 || f.kind == summary || (f.kind == histogram) != (name.metric == traffic.Latency) {
@@ -246,15 +249,14 @@ func (b *liveBatch) addFamily(f family, encoded []byte) error {
 		}
 	}
 	for len(encoded) > 0 && b.room >= 0 {
-		field, rest, err := next(encoded)
-		if err != nil {
+		metric, rest, err := nextWith(encoded, tagMetric)
+		if err != nil || rest == nil {
 			return err
 		}
-		if encoded = rest; field.number == familyMetric {
-			if err := b.addMetric(&name, field.bytes); err != nil {
-				return err
-			}
+		if err := b.addMetric(&name, metric); err != nil {
+			return err
 		}
+		encoded = rest
 	}
 	return nil
 }
@@ -328,6 +330,13 @@ func (b *liveBatch) addMetric(name *liveName, encoded []byte) error {
 	var labels liveLabels
 	var value []byte
 	for len(encoded) > 0 {
+		if label, rest := short(encoded, tagLabel); rest != nil {
+			if err := labels.read(label, name.label); err != nil {
+				return err
+			}
+			encoded = rest
+			continue
+		}
 		f, rest, err := next(encoded)
 		if err != nil {
 			return err
@@ -356,28 +365,36 @@ func (b *liveBatch) addMetric(name *liveName, encoded []byte) error {
 	if isOtherStatus || !b.reserve(&labels, name.rest) {
 		return nil
 	}
-	x := traffic.Sample{Kind: name.kind, Metric: name.metric, Name: b.fullName(&labels, name.rest)}
-	if x.Metric == byStatus {
-		x.Metric = traffic.NotModified
+	metric, owner := name.metric, b.fullName(&labels, name.rest)
+	if metric == byStatus {
+		metric = traffic.NotModified
 	}
-	if bytes.IndexByte(x.Name, ':') >= 0 { // only some Envoy versions sanitize a stat_prefix
-		x.Name = []byte(names.Stat(string(x.Name)))
+	if bytes.IndexByte(owner, ':') >= 0 { // only some Envoy versions sanitize a stat_prefix
+		owner = []byte(names.Stat(string(owner)))
 	}
-	if x.Metric == byClass {
+	if metric == byClass {
 		if len(labels.class) != 1 || labels.class[0] < '1' || labels.class[0] > '5' {
 			return nil
 		}
-		x.Metric = responsesOf(labels.class[0])
+		metric = responsesOf(labels.class[0])
 	}
-	if x.Metric != traffic.RuntimeLoads && (isInternal(x.Kind, x.Name) || len(x.Name) > maxLabelValue) {
-		if x.Metric == traffic.Responses2xx {
+	if metric != traffic.RuntimeLoads && (isInternal(name.kind, owner) || len(owner) > maxLabelValue) {
+		if metric == traffic.Responses2xx {
 			b.samples = append(b.samples, traffic.Sample{Metric: traffic.Internal})
 		}
 		return nil
 	}
-	ok, err := b.readValue(&x, value)
-	if ok && (x.Metric != traffic.ExcludedHosts || x.Value > 0) {
-		b.samples = append(b.samples, x)
+	// A sample is large, so it is built in the place that reserve has made for it.
+	n := len(b.samples)
+	x := &b.samples[:n+1][n]
+	x.Kind = name.kind
+	x.Metric = metric
+	x.Name = owner
+	ok, err := b.readValue(x, value)
+	if ok && (metric != traffic.ExcludedHosts || x.Value > 0) {
+		b.samples = b.samples[:n+1]
+	} else {
+		*x = traffic.Sample{}
 	}
 	return err
 }

@@ -22,7 +22,7 @@ func (b *liveBatch) reserve(l *liveLabels, rest []byte) bool {
 	}
 	// Doubling leaves much less garbage than append does with large slices.
 	if len(b.samples) == cap(b.samples) {
-		b.samples = slices.Grow(b.samples, len(b.samples))
+		b.samples = slices.Grow(b.samples, max(1, len(b.samples)))
 	}
 	if len(b.names)+name > cap(b.names) {
 		b.names = slices.Grow(b.names, len(b.names)+name)

@@ -86,20 +86,21 @@ func (s *Stream) takeFamilies(b []byte, batch *liveBatch, liveOnly bool) error {
 		clear(s.dotted) // some may have been deleted; the message shows the others again
 	}
 	var later []dottedFamily
+	var f family
 	for len(b) > 0 {
-		f, rest, err := next(b)
+		encoded, rest, err := nextWith(b, tagFamily)
 		if err != nil {
 			return err
 		}
-		if b = rest; f.number != messageFamily {
-			continue
+		if b = rest; rest == nil {
+			break
 		}
-		family, err := readFamily(f.bytes)
+		metrics, err := f.read(encoded)
 		if err == nil && batch != nil {
-			err = batch.addFamily(family, f.bytes)
+			err = batch.addFamily(&f, metrics)
 		}
-		if err == nil && !liveOnly {
-			later, err = s.takeOrDefer(family, f.bytes, later)
+		if err == nil && !liveOnly && s.maySum(f.name) {
+			later, err = s.takeOrDefer(f, metrics, later)
 		}
 		if err != nil {
 			return err
@@ -111,6 +112,11 @@ func (s *Stream) takeFamilies(b []byte, batch *liveBatch, liveOnly bool) error {
 		}
 	}
 	return nil
+}
+
+// maySum is false for the many families that takeFamily would neither sum nor count as invalid.
+func (s *Stream) maySum(name []byte) bool {
+	return !s.unstored || isTraffic(name) || len(name) > maxName
 }
 
 // SkipStorage keeps the stream's metrics out of Postgres. Live traffic and rollouts still use them.
