@@ -72,7 +72,7 @@ func (r *Result) ParityChanges() (changes []Problem) {
 	if r == nil {
 		return nil
 	}
-	for _, id := range sortedKeys(r.status) {
+	for _, id := range sortedKeys(r.details[inRoot].status) { // a fleet with Ingresses is never split
 		if kindOf(id) != kinds.Ingress {
 			continue
 		}

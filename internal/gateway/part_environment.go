@@ -9,7 +9,11 @@ import (
 // question asks an environment again, and reports whether the answer is the same.
 type question func(Environment) bool
 
-// watchedEnvironment is an Environment that remembers the questions of a part.
+func hasSameAnswers(questions []question, env Environment) bool {
+	return !slices.ContainsFunc(questions, func(hasSameAnswer question) bool { return !hasSameAnswer(env) })
+}
+
+// watchedEnvironment is an Environment that remembers its questions.
 type watchedEnvironment struct {
 	env       Environment
 	questions []question

@@ -130,7 +130,7 @@ func (e *editableEnvironment) KeyedSecret(name string) *KeyedSecret {
 	return secret
 }
 
-func (r *Result) wasSplit() bool { return len(r.sources) > 1 }
+func (r *Result) wasSplit() bool { return r.layout != nil }
 
 // translateBoth translates an input with a translator that may split it, and fails the test unless the whole
 // fleet has the same result. It returns both results.
@@ -158,6 +158,10 @@ func compareResults(t *testing.T, in Input, got, whole *Result) {
 			t.Fatalf("%s is\n%s\nbut the whole fleet has\n%s", what, gotJSON, wholeJSON)
 		}
 	}
+	coverageOf := func(r *Result, id string) string {
+		c, measured := r.detailsOf(id).coverage[id]
+		return fmt.Sprint(c, measured)
+	}
 	names := func(r *Result) (all []string) {
 		for _, res := range r.Resources {
 			all = append(all, res.GetName())
@@ -173,6 +177,7 @@ func compareResults(t *testing.T, in Input, got, whole *Result) {
 	}
 	for _, doc := range in.Documents {
 		compare("Status of "+doc.ID, got.Status(doc.ID), whole.Status(doc.ID))
+		compare("coverage of "+doc.ID, coverageOf(got, doc.ID), coverageOf(whole, doc.ID))
 	}
 	compare("Inputs", got.Inputs, whole.Inputs)
 	compare("Problems", got.Problems, whole.Problems)
@@ -183,7 +188,6 @@ func compareResults(t *testing.T, in Input, got, whole *Result) {
 	compare("Certificates", got.Certificates, whole.Certificates)
 	compare("Newer", fmt.Sprint(got.Newer), fmt.Sprint(whole.Newer))
 	compare("the size", []any{got.Oversized, got.Usage, got.ExpandedBytes}, []any{whole.Oversized, whole.Usage, whole.ExpandedBytes})
-	compare("coverage", fmt.Sprint(got.coverage), fmt.Sprint(whole.coverage))
 	compare("exposure", fmt.Sprint(got.exposure), fmt.Sprint(whole.exposure))
 	compare("history", fmt.Sprint(got.history), fmt.Sprint(whole.history))
 	compare("lackedSecrets", got.lackedSecrets, whole.lackedSecrets)

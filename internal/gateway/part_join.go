@@ -3,7 +3,6 @@ package gateway
 import (
 	"bytes"
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -19,10 +18,14 @@ import (
 
 // join puts the results of the root and the parts together. It returns nil if they contradict each other, or
 // if the fleet is close to a limit.
-func (t *Translator) join(in Input, l *layout, root *Result, r *role, parts []*part) *Result {
+func (t *Translator) join(in Input, l *layout, root *Result, r *role) *Result {
 	results := []*Result{root}
-	for _, p := range parts {
-		results = append(results, p.result)
+	details := map[int]*details{inRoot: root.details[inRoot]}
+	for i, p := range t.parts {
+		if p != nil {
+			results = append(results, p.result)
+			details[i] = p.result.details[inRoot]
+		}
 	}
 	resources, repeatedBytes := t.joinResources(results, r)
 	total := r.total()
@@ -36,21 +39,16 @@ func (t *Translator) join(in Input, l *layout, root *Result, r *role, parts []*p
 		Inputs:    root.Inputs,
 		Usage:     float64(total.size) / maxGeneratedBytes,
 		Endpoints: map[string]Location{},
-		status:    make(map[string]func() any, len(in.Documents)),
 
+		layout:        l,
+		details:       details,
 		lackedSecrets: root.lackedSecrets,
 	}
 	out.Inputs.OidcProviders = neededProviders(in)
-	if l.hasPolicies {
-		out.coverage = make(map[string]coverage, len(in.Documents)/2)
-	}
 	for _, x := range results {
 		out.Problems = append(out.Problems, x.Problems...)
 		out.Certificates = append(out.Certificates, x.Certificates...)
 		out.Newer = append(out.Newer, x.Newer...)
-		out.sources = append(out.sources, x.sources...)
-		maps.Copy(out.status, x.status)
-		maps.Copy(out.coverage, x.coverage)
 		for service, at := range x.Endpoints {
 			first, seen := out.Endpoints[service]
 			if !seen || isBuiltBefore(in.Documents[l.positions[at.Document]], in.Documents[l.positions[first.Document]]) {

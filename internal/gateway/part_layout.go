@@ -16,25 +16,46 @@ import (
 // maxParts is the number of parts into which groups are hashed. Each costs about as much as one more site.
 const maxParts = 256
 
-// minSplitDocuments is the number of documents below which parts would gain nothing.
-const minSplitDocuments = 100
-
 // maxReaders is the number of documents that a Service, Backend, ConfigMap or HTTPRouteFilter joins into one
 // group by being named in them. With more, it is shared instead.
 const maxReaders = 64
 
-// layout assigns the documents of a fleet to its parts. It depends only on the [Input].
+// layout assigns the documents of a fleet to its parts. It refers to them by their index in the input, and is
+// immutable.
 type layout struct {
 	// shared are in the root and in every part.
-	shared []*document.Document
+	shared []int
 	// root and parts have the other documents, each of them once.
-	root  []*document.Document
-	parts [maxParts][]*document.Document
+	root  []int
+	parts [maxParts][]int
+	// homes has the number of each document's part, or inRoot.
+	homes []int
+	// positions has the index of each document by its ID.
+	positions map[string]int
 	// crowdedPorts are the TLS ports that parts use. Each should have more than [maxListedListeners].
 	crowdedPorts map[portKey]bool
 	hasPolicies  bool
-	// positions has the index of each document in the input, by its ID.
-	positions map[string]int
+}
+
+// inRoot is the home of the root's documents, which include the shared ones.
+const inRoot = maxParts
+
+// homeOf returns inRoot for an unknown ID, and for a layout that is nil.
+func (l *layout) homeOf(id string) int {
+	if l != nil {
+		if i, exists := l.positions[id]; exists {
+			return l.homes[i]
+		}
+	}
+	return inRoot
+}
+
+// pick returns the documents at some indexes.
+func pick(all []*document.Document, lists ...[]int) (docs []*document.Document) {
+	for _, i := range slices.Concat(lists...) {
+		docs = append(docs, all[i])
+	}
+	return docs
 }
 
 // grouping finds the documents that depend on each other. It refers to them by their index.
@@ -49,13 +70,9 @@ type grouping struct {
 	leaders []int
 }
 
-// split returns the layout of a fleet, or nil if the fleet must be translated whole or would gain nothing.
-func (t *Translator) split(ctx context.Context, in Input) *layout {
-	if in.KubernetesSemantics || len(in.Documents) < minSplitDocuments && !t.alwaysSplits {
-		t.links = nil
-		return nil
-	}
-	g := &grouping{in: in, links: t.links.of(in.Documents), isShared: make([]bool, len(in.Documents))}
+// newLayout returns nil if the fleet must be translated whole, or would gain nothing unless always is set.
+func newLayout(ctx context.Context, in Input, links []*links, always bool) *layout {
+	g := &grouping{in: in, links: links, isShared: make([]bool, len(links))}
 	if !g.isDivisible() || !g.findTargets(ctx) || !g.findShared() {
 		return nil
 	}
@@ -67,10 +84,10 @@ func (t *Translator) split(ctx context.Context, in Input) *layout {
 	g.joinHostnames()
 	g.joinPorts()
 	g.assign()
-	if !t.alwaysSplits && !g.isWorthwhile() {
+	if !always && !g.isWorthwhile() {
 		return nil
 	}
-	return &g.layout
+	return new(g.layout) // a copy does not keep the rest in memory
 }
 
 func (g *grouping) any(condition func(*links) bool) bool {
@@ -337,15 +354,17 @@ func choosesInlineSites(in Input) bool {
 
 // assign distributes the groups by the IDs of their leaders.
 func (g *grouping) assign() {
-	for i, doc := range g.in.Documents {
+	g.homes = make([]int, len(g.links))
+	for i := range g.links {
+		g.homes[i] = inRoot
 		switch leader := g.leaderOf(i); {
 		case g.isShared[i]:
-			g.shared = append(g.shared, doc)
+			g.shared = append(g.shared, i)
 		case leader == g.rootIndex():
-			g.root = append(g.root, doc)
+			g.root = append(g.root, i)
 		default:
-			part := crc32.ChecksumIEEE([]byte(g.in.Documents[leader].ID)) % maxParts
-			g.parts[part] = append(g.parts[part], doc)
+			g.homes[i] = int(crc32.ChecksumIEEE([]byte(g.in.Documents[leader].ID)) % maxParts)
+			g.parts[g.homes[i]] = append(g.parts[g.homes[i]], i)
 		}
 	}
 }
@@ -354,22 +373,22 @@ func (g *grouping) assign() {
 // if the copies of the shared documents would outweigh the rest.
 func (g *grouping) isWorthwhile() bool {
 	var largest, copies, total int
-	sharedBytes := documentBytes(g.shared)
+	sharedBytes := g.bytesOf(g.shared)
 	for _, docs := range g.parts {
 		if len(docs) > 0 {
-			size := documentBytes(docs)
+			size := g.bytesOf(docs)
 			largest = max(largest, size)
 			copies += sharedBytes
 			total += size
 		}
 	}
-	changed := documentBytes(g.root) + largest
+	changed := g.bytesOf(g.root) + largest
 	return changed < total-largest && copies < total
 }
 
-func documentBytes(docs []*document.Document) (size int) {
-	for _, doc := range docs {
-		size += len(doc.JSON)
+func (g *grouping) bytesOf(indexes []int) (size int) {
+	for _, i := range indexes {
+		size += len(g.in.Documents[i].JSON)
 	}
 	return size
 }

@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"slices"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
@@ -17,7 +16,7 @@ import (
 
 // links are the ways in which one document can concern others. They depend only on that document.
 type links struct {
-	kind string
+	id, kind string
 	// references has the IDs of the documents that it names, which need not exist.
 	references []string
 	// selectors are those of a policy.
@@ -44,33 +43,8 @@ type listenerLink struct {
 	isDefault bool
 }
 
-// linkCache has the links of the documents in the last translation, by the address of their object.
-type linkCache map[metav1.Object]*links
-
-// of returns the links of each document.
-func (c *linkCache) of(docs []*document.Document) []*links {
-	all := make([]*links, len(docs))
-	if *c == nil {
-		*c = make(linkCache, len(docs))
-	}
-	for i, doc := range docs {
-		if all[i] = (*c)[doc.Object]; all[i] == nil {
-			all[i] = linksOf(doc)
-			(*c)[doc.Object] = all[i]
-		}
-	}
-	// Replaced documents are removed in batches, because that costs as much as the rest.
-	if len(*c) > len(docs)+len(docs)/16 {
-		*c = make(linkCache, len(docs))
-		for i, doc := range docs {
-			(*c)[doc.Object] = all[i]
-		}
-	}
-	return all
-}
-
 func linksOf(doc *document.Document) *links {
-	x := &links{kind: kindOf(doc.ID)}
+	x := &links{id: doc.ID, kind: kindOf(doc.ID)}
 	from := referrer{x.kind, doc.Object.GetNamespace()}
 	isConverted := doc.Object.GetLabels()[kinds.LabelConverted] != ""
 	x.isForIngresses = x.kind == kinds.Ingress || isConverted || doc.Object.GetAnnotations()[kinds.AnnotationIngressSource] != ""

@@ -110,7 +110,7 @@ func TestRejectedClientPolicyOverridesNothing(t *testing.T) {
 ---
 {kind: ClientTrafficPolicy, metadata: {name: one}, spec: {path: {disableMergeSlashes: true},
   targetRef: {group: gateway.networking.k8s.io, kind: Gateway, name: edge, sectionName: one}}}`)})
-	status := func(name string) string { return fmt.Sprint(r.status["ClientTrafficPolicy/default/"+name]()) }
+	status := func(name string) string { return fmt.Sprint(r.Status("ClientTrafficPolicy/default/" + name)) }
 	if !strings.Contains(status("one"), "must agree") || strings.Contains(status("all"), "Overridden") {
 		t.Errorf("the statuses are %s and %s", status("one"), status("all"))
 	}

@@ -111,7 +111,7 @@ func (p *planner) run(ctx context.Context) error {
 	case p.before == nil || !bytes.Equal(p.before.inputs.GetHash(), p.after.inputs.GetHash()):
 		p.Upsert = append(p.Upsert, p.after.inputs)
 	}
-	generated, removed := p.after.diff(p.base)
+	generated, removed := p.generatedChanges()
 	p.noteFirstPolicy(generated)
 	p.Retranslates = len(generated)+len(removed) > 0 && p.after.sameOutput(p.before)
 	p.Upsert, p.Delete = append(p.Upsert, generated...), append(p.Delete, removed...)

@@ -74,7 +74,10 @@ func (p *planner) report(ctx context.Context) error {
 		}
 	}
 	p.Notices = append(p.olderEnvoyNotices(), p.Notices...)
-	drift := p.before.drift(p.base)
+	var drift []*fsmpb.ResourceKey
+	if !p.before.generates(p.base) {
+		drift = p.before.drift(p.base)
+	}
 	if len(drift) > 0 {
 		p.Drift, p.Obsolete = p.before.diff(p.base)
 	}
