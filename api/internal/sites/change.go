@@ -261,7 +261,7 @@ func (x *siteChange) prepare(st *fsm.State) (err error) {
 	}
 	x.planned = rev
 	x.KnownKeys = knownKeys(rev)
-	if x.plan, err = x.Plan(storedDocuments(rev)); err != nil {
+	if x.plan, err = x.PlanFor(documentsOf(rev)); err != nil {
 		return err
 	}
 	if x.plan.IsEmpty() {

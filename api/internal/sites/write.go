@@ -8,6 +8,7 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/certguard"
 	"github.com/org/envoy-control-plane/api/internal/changes"
 	"github.com/org/envoy-control-plane/api/internal/decode"
+	"github.com/org/envoy-control-plane/api/internal/fleetstate"
 	"github.com/org/envoy-control-plane/api/internal/pipeline"
 	"github.com/org/envoy-control-plane/api/internal/problem"
 	"github.com/org/envoy-control-plane/api/internal/rest"
@@ -67,6 +68,19 @@ func storedDocuments(rev *fsm.Revision) map[string][]byte {
 		stored[res.GetName()], _ = translation.Object(res) // the translation reports an error
 	}
 	return stored
+}
+
+// documentsOf is like storedDocuments, but reads them on demand.
+func documentsOf(rev *fsm.Revision) site.Stored {
+	all := func() []site.Document {
+		documents := make([]site.Document, 0, rev.Len(fsm.TypeDocument))
+		for res := range rev.Resources(fsm.TypeDocument) {
+			object, _ := translation.Object(res) // the translation reports an error
+			documents = append(documents, site.Document{ID: res.GetName(), JSON: object})
+		}
+		return documents
+	}
+	return site.Stored{Lookup: fleetstate.Documents(rev), All: all}
 }
 
 // admit validates a plan's documents, and fills the change set.
