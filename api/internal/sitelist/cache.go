@@ -128,6 +128,7 @@ type List struct {
 	parts    sync.Map // host to site.Parts
 	order    atomic.Pointer[recentOrder]
 	backends sync.Map // cluster name to *cachedBackend
+	search   atomic.Pointer[backendIndex]
 
 	findAliases sync.Once
 	aliases     map[string]string
