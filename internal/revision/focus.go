@@ -37,6 +37,12 @@ type siteHost struct {
 	body []byte
 }
 
+// FocusOnSites returns a focus for reading some sites of any revision. It omits the generated chains and
+// virtual hosts that are for one other exact name, and promises nothing about them.
+func FocusOnSites(sites ...string) *Focus {
+	return (&Focus{kept: map[string]bool{}}).With(sites)
+}
+
 // Omits reports whether a site, which is a result of [Host.Site], is left out.
 func (f *Focus) Omits(site string) bool {
 	return f != nil && !f.kept[site] && isExactName(site)
@@ -69,17 +75,24 @@ func (f *Focus) With(sites []string) *Focus {
 	return wider
 }
 
-// WithFocus makes the reader skip the omitted sites, and returns it. Its revision must be one of the
-// two that the focus, which may be nil, was made for.
+// WithFocus makes the reader skip the omitted sites, and returns it. The focus may be nil. One from
+// [FocusOn] must have been made for the reader's revision.
 func (r *Reader) WithFocus(f *Focus) *Reader {
 	r.focus = f
 	return r
 }
 
-// omitsHost reports whether a generated virtual host is left out. Its first domain decides, since the
-// sites that share a host are all kept.
+// omitsHost reports whether a generated virtual host is left out.
 func (f *Focus) omitsHost(body []byte) bool {
-	return f != nil && f.Omits(names.Site(string(encoded.First(body, encoded.HostDomains)))) && !isMisdirected(body)
+	if f == nil {
+		return false
+	}
+	for domain := range encoded.Values(body, encoded.HostDomains) {
+		if !f.Omits(names.Site(string(domain))) {
+			return false
+		}
+	}
+	return !isMisdirected(body) && !isOfPortSite(body)
 }
 
 // isMisdirected reports whether a generated virtual host only rejects the names of other sites.
@@ -87,16 +100,16 @@ func isMisdirected(host []byte) bool {
 	return string(encoded.First(host, encoded.HostName)) == generated.MisdirectedHost
 }
 
+func isOfPortSite(host []byte) bool {
+	return generated.PortSite(string(encoded.First(host, encoded.HostName))) != ""
+}
+
 // withoutOmittedChains returns the stored body of a generated listener with only the chains to read.
 func (f *Focus) withoutOmittedChains(listener []byte) (out []byte) {
 	for number, field := range encoded.Fields(listener) {
-		if number == encoded.ListenerChains {
-			name := encoded.First(field, number, encoded.ChainMatch, encoded.MatchServerNames)
-			if f.Omits(strings.ToLower(string(name))) {
-				continue
-			}
+		if number != encoded.ListenerChains || !f.Omits(onlyServerName(encoded.First(field, number))) {
+			out = append(out, field...)
 		}
-		out = append(out, field...)
 	}
 	return out
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
-	"github.com/org/envoy-control-plane/internal/gateway/generated"
 )
 
 // maxFocusClusters is the number of changed clusters up to which a change gets a focus. Each costs a
@@ -255,7 +254,7 @@ func onlySite(h Host) (site string) {
 		}
 		site = name
 	}
-	if generated.PortSite(string(encoded.First(h.Body, encoded.HostName))) != "" {
+	if isOfPortSite(h.Body) {
 		return ""
 	}
 	return site

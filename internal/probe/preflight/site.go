@@ -7,6 +7,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/probe"
+	"github.com/org/envoy-control-plane/internal/revision"
 )
 
 // maxSiteAddresses is the number of addresses of one backend that "ecpctl sites probe" tries. The others
@@ -19,7 +20,7 @@ var ErrNoSite = errors.New("the fleet does not serve the site")
 // ForSite plans requests to the present backends and authorization servers of a site. It returns nil
 // if the site has none that can be probed.
 func ForSite(f Fleet, site string) (*Plan, error) {
-	c := newConfig(f, nil)
+	c := newConfig(f, revision.FocusOnSites(site))
 	if len(c.bySite[site]) == 0 {
 		return nil, ErrNoSite
 	}

@@ -135,6 +135,10 @@ func newMapper(ctx context.Context, fleet Fleet, query MapQuery) *mapper {
 		out:    wire.RouteMap{Listeners: []wire.MappedListener{}, Clusters: []wire.MappedCluster{}},
 	}
 	m.reader = revision.NewReader(fleet.Revision, m.charge)
+	// A listener whose chains are all omitted has a row for "*".
+	if query.Host != "" && query.Host != "*" {
+		m.reader.WithFocus(revision.FocusOnSites(query.Host))
+	}
 	m.pinnedHost, _, _ = strings.Cut(query.Pin, ".")
 	for i, name := range slices.Backward(query.First) {
 		m.firstRank[name] = rankFirst + i
