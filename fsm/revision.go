@@ -115,11 +115,16 @@ func (r *Revision) SameType(o *Revision, typeURL string) bool {
 // Diff returns what leads from one revision to the other, ordered by type URL
 // and name. Either may be nil: the empty set.
 func Diff(from, to *Revision) []*fsmpb.Change {
+	return DiffOfTypes(from, to, func(string) bool { return true })
+}
+
+// DiffOfTypes is like [Diff] for some types. Each type that differs costs a pass over its resources.
+func DiffOfTypes(from, to *Revision, wanted func(typeURL string) bool) []*fsmpb.Change {
 	urls := append(from.Types(), to.Types()...)
 	slices.Sort(urls)
 	var out []*fsmpb.Change
 	for _, url := range slices.Compact(urls) {
-		if from.SameType(to, url) {
+		if !wanted(url) || from.SameType(to, url) {
 			continue
 		}
 		out = append(out, diffType(url, from, to)...)

@@ -16,12 +16,12 @@ import (
 // Focus leaves out the sites that a change cannot affect, so that comparing two revisions decodes only
 // the others. A nil Focus omits nothing. A Focus is immutable.
 //
-// A site is omitted with all its filter chains and virtual hosts, or not at all. An omitted site:
+// The focus on a change omits a site with all its filter chains and virtual hosts, or not at all. Such a site:
 //
 //   - has an exact name, and only generated virtual hosts, which serve no other name;
 //   - has only chains that route HTTP for this name alone, and lead to no other site;
 //   - has the same virtual hosts, behind the same chains and table settings, in both revisions;
-//   - contains the name of no changed cluster in any of these.
+//   - contains the name of no changed cluster in any of these, unless the focus is only on routing.
 //
 // Wildcards are never omitted, so the requests of the remaining sites move as in the whole revisions.
 type Focus struct {

@@ -29,12 +29,23 @@ var errTooLargeToFocus = errors.New("the revision is too large to scan")
 // It relies on no habit of the translator: it scans the earlier revision, without decoding or copying,
 // to verify what a [Focus] promises.
 func FocusOn(before, after *fsm.Revision) *Focus {
+	return newFocus(before, after, fsm.IsServed)
+}
+
+// FocusOnRouting is like [FocusOn], for callers that never read a cluster. It ignores changes of clusters,
+// which saves the search for their names.
+func FocusOnRouting(before, after *fsm.Revision) *Focus {
+	return newFocus(before, after, func(url string) bool { return fsm.IsServed(url) && url != fsm.TypeCluster })
+}
+
+func newFocus(before, after *fsm.Revision, matters func(typeURL string) bool) *Focus {
 	if !before.HasDocuments() || !after.HasDocuments() {
 		return nil
 	}
 	b := &focusBuilder{before: before, after: after, changed: map[string]bool{}}
 	b.kept = map[string]bool{}
-	for _, change := range fsm.Diff(before, after) {
+	b.hosts = make([]siteHost, 0, 2*before.Len(fsm.TypeRoute)) // an HTTPS site has a table, and a redirect
+	for _, change := range fsm.DiffOfTypes(before, after, matters) {
 		if !b.addChange(change) {
 			return nil
 		}
@@ -66,8 +77,6 @@ type focusBuilder struct {
 func (b *focusBuilder) addChange(change *fsmpb.Change) bool {
 	url, name := change.GetTypeUrl(), change.GetName()
 	switch {
-	case !fsm.IsServed(url):
-		return true
 	case url == fsm.TypeCluster:
 		b.clusters = append(b.clusters, []byte(name))
 		return len(b.clusters) <= maxFocusClusters

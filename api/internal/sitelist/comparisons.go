@@ -81,7 +81,7 @@ func (c *comparisons) get(before, after *fsm.Revision) touches {
 	sites, known := c.pairs.Get(revisionPair{weak.Make(before), weak.Make(after)})
 	c.mu.Unlock()
 	if !known {
-		sites = touchesOf(impact.Compare(before, after))
+		sites = touchesOf(impact.CompareWithoutPeers(before, after))
 		c.add(before, after, sites)
 	}
 	return sites

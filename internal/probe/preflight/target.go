@@ -50,7 +50,11 @@ type TargetResult struct {
 // is at least one. The probe is optional, so it never queues ahead of a write's. It uses GET, because
 // a failure of HEAD would need a second probe to mean anything.
 func ProbeTargets(ctx context.Context, sender probe.Sender, f Fleet, targets []Target) []TargetResult {
-	c := newConfig(f, nil)
+	var sites []string
+	for _, target := range targets {
+		sites = append(sites, target.Site)
+	}
+	c := newConfig(f, revision.FocusOnSites(sites...))
 	p := newPlan(f, MaxRequests)
 	var trials [][]trial
 	for _, target := range targets {

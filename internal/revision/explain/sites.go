@@ -102,7 +102,7 @@ func Sites(ctx context.Context, fleet Fleet) (*SiteList, error) {
 // SitesAfter is like [Sites], but takes the sites that cannot have changed from the list of an earlier
 // revision of the fleet.
 func SitesAfter(ctx context.Context, fleet Fleet, earlier *fsm.Revision, known *SiteList) (*SiteList, error) {
-	focus := revision.FocusOn(earlier, fleet.Revision)
+	focus := revision.FocusOnRouting(earlier, fleet.Revision) // sites only name their clusters, and no stream is omitted
 	if focus == nil || known.Truncated {
 		return Sites(ctx, fleet)
 	}

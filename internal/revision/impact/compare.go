@@ -59,10 +59,32 @@ func Compare(before, after *fsm.Revision) Diff {
 	if len(changes) == 0 {
 		return Diff{}
 	}
-	return compare(before, after, changes, revision.FocusOn(before, after)).Diff
+	c := compare(before, after, changes, revision.FocusOn(before, after))
+	c.addPeers()
+	return c.result()
 }
 
-// compare returns the finished comparison of the sites in a focus, which may be nil.
+// CompareWithoutPeers is like [Compare], and saves the search for [Change.Peers].
+func CompareWithoutPeers(before, after *fsm.Revision) Diff {
+	changes := changesBetween(before, after)
+	if len(changes) == 0 {
+		return Diff{}
+	}
+	return compare(before, after, changes, revision.FocusOn(before, after)).result()
+}
+
+// ChangedRoutes returns the Changes and Renamed of [Compare], without peers. It may omit the rules that
+// differ only within their clusters, and so keep their names.
+func ChangedRoutes(before, after *fsm.Revision) []Change {
+	changes := routingChanges(before, after)
+	if len(changes) == 0 {
+		return nil
+	}
+	d := compare(before, after, changes, revision.FocusOnRouting(before, after)).result()
+	return slices.Concat(d.Changes, d.Renamed)
+}
+
+// compare compares the sites in a focus, which may be nil.
 func compare(before, after *fsm.Revision, changes []*fsmpb.Change, focus *revision.Focus) *comparison {
 	c := newComparison(changes, focus).index(before, after)
 	c.findCalledClusters()
@@ -75,7 +97,16 @@ func compare(before, after *fsm.Revision, changes []*fsmpb.Change, focus *revisi
 
 // changesBetween omits discovered managers, which are compared as parts of their listeners.
 func changesBetween(before, after *fsm.Revision) []*fsmpb.Change {
-	return slices.DeleteFunc(fsm.Diff(before, after), func(change *fsmpb.Change) bool {
+	return withoutManagers(before, after, fsm.Diff(before, after))
+}
+
+// routingChanges is like changesBetween, for the types that decide where requests go and what they pass.
+func routingChanges(before, after *fsm.Revision) []*fsmpb.Change {
+	return withoutManagers(before, after, fsm.DiffOfTypes(before, after, MayProtect))
+}
+
+func withoutManagers(before, after *fsm.Revision, changes []*fsmpb.Change) []*fsmpb.Change {
+	return slices.DeleteFunc(changes, func(change *fsmpb.Change) bool {
 		holder := after
 		if change.GetOp() == fsmpb.Change_REMOVED {
 			holder = before
@@ -105,13 +136,17 @@ func (c *comparison) findDifferences(changes []*fsmpb.Change) {
 	pair(c.before.listeners, c.after.listeners, c.checkListeners)
 	c.checkResources(changes)
 	c.markDeletedSites()
-	c.addPeers()
+}
+
+// result ends the comparison.
+func (c *comparison) result() Diff {
 	if c.before.reader.Err() != nil || c.after.reader.Err() != nil {
 		c.unsafe("has a resource that cannot be decoded")
 	}
 	for _, r := range c.rules {
 		c.Changes = append(c.Changes, r.Change)
 	}
+	return c.Diff
 }
 
 // charge announces work, and reports whether it may be done.

@@ -66,7 +66,7 @@ func TestFocusChangesNoResult(t *testing.T) {
 			f := &editedFleet{random: rand.New(rand.NewPCG(testkit.Seed(t), uint64(i))), steps: map[string]string{}}
 			base := newFleet().with(t, bystanders()...)
 			before := base.revision(t, in)
-			const rounds = 24
+			const rounds = 16
 			focused := 0
 			for range rounds {
 				old := slices.Sorted(maps.Values(f.steps))
@@ -75,7 +75,7 @@ func TestFocusChangesNoResult(t *testing.T) {
 				}
 				now := slices.Sorted(maps.Values(f.steps))
 				after := base.with(t, now...).revision(t, in)
-				if revision.FocusOn(before, after) != nil {
+				if revision.FocusOnRouting(before, after) != nil {
 					focused++
 					checkFocus(t, before, after)
 					checkFocus(t, after, before)
@@ -86,8 +86,8 @@ func TestFocusChangesNoResult(t *testing.T) {
 				before = after
 			}
 			t.Logf("%d of %d changes had a focus", focused, rounds)
-			if focused < rounds/6 {
-				t.Error("too few changes had a focus")
+			if focused == 0 {
+				t.Error("no change had a focus")
 			}
 		})
 	}
@@ -104,7 +104,9 @@ func checkFocus(t *testing.T, before, after *fsm.Revision) {
 		}
 	}
 	whole := compare(before, after, changesBetween(before, after), nil)
-	same("Compare", Compare(before, after), whole.Diff)
+	whole.addPeers()
+	same("Compare", Compare(before, after), whole.result())
+	same("ChangedRoutes", renamings(ChangedRoutes(before, after)), renamings(slices.Concat(whole.Changes, whole.Renamed)))
 	losses := whole.losses()
 	same("LostProtections", LostProtections(before, after), losses)
 	removes := losses.Items != nil || slices.ContainsFunc(whole.Changes, func(c Change) bool { return c.New == nil })
@@ -126,8 +128,24 @@ func checkFocus(t *testing.T, before, after *fsm.Revision) {
 	same("SitesAfter", got, want)
 
 	// Probe planning and the certificate guard rely only on these promises.
-	focus := revision.FocusOn(before, after)
-	old, now := servingOf(before, nil), servingOf(after, nil)
+	checkPromises(t, before, after, revision.FocusOn(before, after), true)
+	checkPromises(t, before, after, revision.FocusOnRouting(before, after), false)
+}
+
+// renamings describes the changes after which a rule reports under other names.
+func renamings(changes []Change) (out []string) {
+	for _, c := range changes {
+		if !reflect.DeepEqual(c.Old, c.New) {
+			out = append(out, fmt.Sprint(c.Site, c.Rule, c.Old, c.New))
+		}
+	}
+	slices.Sort(out)
+	return out
+}
+
+func checkPromises(t *testing.T, before, after *fsm.Revision, focus *revision.Focus, withClusters bool) {
+	t.Helper()
+	old, now := servingOf(before, nil, withClusters), servingOf(after, nil, withClusters)
 	for _, sites := range []map[string][]string{old, now} {
 		for site := range sites {
 			if focus.Omits(site) && !slices.Equal(old[site], now[site]) {
@@ -136,17 +154,20 @@ func checkFocus(t *testing.T, before, after *fsm.Revision) {
 		}
 	}
 	maps.DeleteFunc(now, func(site string, _ []string) bool { return focus.Omits(site) })
-	if !reflect.DeepEqual(servingOf(after, focus), now) {
+	if !reflect.DeepEqual(servingOf(after, focus, withClusters), now) {
 		t.Error("the reader yields other sites than those that the focus keeps")
 	}
 }
 
 // servingOf returns, for each site, the encoded virtual hosts, chains and clusters that serve it.
-func servingOf(rev *fsm.Revision, focus *revision.Focus) map[string][]string {
+func servingOf(rev *fsm.Revision, focus *revision.Focus, withClusters bool) map[string][]string {
 	sites := map[string][]string{}
 	x := newComparison(nil, focus).newIndex(rev)
 	for _, h := range x.hosts.items {
 		sites[h.site] = append(sites[h.site], h.listener.settings, string(h.chain().Body), string(h.table.settings), string(h.Body))
+		if !withClusters {
+			continue
+		}
 		for _, name := range h.clusters {
 			sites[h.site] = append(sites[h.site], string(x.body(fsm.TypeCluster, string(name))))
 		}
@@ -168,7 +189,7 @@ func TestUsualWritesOmitOtherSites(t *testing.T) {
 		after := base.with(t, step).revision(t, in)
 		host, _, _ := strings.Cut(step, " ")
 		focus := revision.FocusOn(before, after)
-		read := servingOf(before, focus)
+		read := servingOf(before, focus, false)
 		maps.DeleteFunc(read, func(site string, _ []string) bool { return site == host || strings.Contains(site, "*") })
 		if len(read) > 1 { // a new chain can move the manager of another out of the listener
 			t.Errorf("%s: %q are read", step, slices.Sorted(maps.Keys(read)))

@@ -42,11 +42,11 @@ type Loss struct {
 // without it. Requests that are now refused, redirected or not served lose nothing. Neither do those
 // whose protection has other values, or whose login is replaced by another kind of login.
 func LostProtections(before, after *fsm.Revision) Losses {
-	changes := changesBetween(before, after)
-	if !slices.ContainsFunc(changes, mayChangeProtection) {
+	changes := routingChanges(before, after)
+	if len(changes) == 0 {
 		return Losses{}
 	}
-	focus := revision.FocusOn(before, after)
+	focus := revision.FocusOnRouting(before, after)
 	if focus == nil && !mayRemoveWithoutFocus(before, after, changes) {
 		return Losses{}
 	}
@@ -61,7 +61,8 @@ func CompareWithLosses(before, after *fsm.Revision) (Diff, Losses) {
 		return Diff{}, Losses{}
 	}
 	c := compare(before, after, changes, revision.FocusOn(before, after))
-	diff := c.Diff
+	c.addPeers()
+	diff := c.result()
 	if !slices.ContainsFunc(changes, mayChangeProtection) {
 		return diff, Losses{}
 	}

@@ -17,11 +17,11 @@ import (
 //
 // It is cheaper than those, and may report true although nothing is removed.
 func MayRemove(before, after *fsm.Revision) bool {
-	changes := changesBetween(before, after)
-	if !slices.ContainsFunc(changes, mayChangeProtection) {
+	changes := routingChanges(before, after)
+	if len(changes) == 0 {
 		return false
 	}
-	focus := revision.FocusOn(before, after)
+	focus := revision.FocusOnRouting(before, after)
 	if focus == nil {
 		return mayRemoveWithoutFocus(before, after, changes)
 	}
@@ -32,8 +32,7 @@ func MayRemove(before, after *fsm.Revision) bool {
 // cannot follow requests to another host, and reports true whenever they might move. A new site moves no
 // HTTP request, unless an existing host matches its name.
 func mayRemoveWithoutFocus(before, after *fsm.Revision, changes []*fsmpb.Change) bool {
-	changes = slices.DeleteFunc(slices.Clone(changes), func(change *fsmpb.Change) bool { return !mayChangeProtection(change) })
-	if len(changes) == 0 || before.Len(fsm.TypeListener) == 0 || onlyAddsSites(before, after, changes) {
+	if before.Len(fsm.TypeListener) == 0 || onlyAddsSites(before, after, changes) {
 		return false
 	}
 	c := newComparison(changes, nil)
@@ -63,7 +62,7 @@ func (c *comparison) removes(isSuspect func(old, now *host) bool) bool {
 // RemovedSites returns the sorted names of the sites that only the first revision has. A site for TCP or
 // TLS connections is named by its server name, if it has one, and its port.
 func RemovedSites(before, after *fsm.Revision) []string {
-	return newComparison(nil, revision.FocusOn(before, after)).index(before, after).removedSites()
+	return newComparison(nil, revision.FocusOnRouting(before, after)).index(before, after).removedSites()
 }
 
 func (c *comparison) removedSites() (removed []string) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/revision/impact"
 )
 
 // In a busy fleet, most revisions are superseded before they reach all proxies, so nearly every step skips
@@ -52,11 +53,11 @@ func skippedBy(st *fsm.State, f *fsmpb.Fleet, s step) (_ *skipped, revert uint64
 	return out, 0
 }
 
-// between compares the revisions at two indexes.
+// between compares the revisions at two indexes. Peers matter only for the step as a whole.
 func (s *skipped) between(i, j int) *diff {
 	pair := [2]int{i, j}
 	if s.diffs[pair] == nil {
-		s.diffs[pair] = newDiff(s.revisions[i], s.revisions[j])
+		s.diffs[pair] = indexDiff(impact.CompareWithoutPeers(s.revisions[i], s.revisions[j]))
 	}
 	return s.diffs[pair]
 }

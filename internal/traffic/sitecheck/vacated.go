@@ -5,23 +5,18 @@ import (
 	"strings"
 
 	"github.com/org/envoy-control-plane/fsm"
-	"github.com/org/envoy-control-plane/fsm/fsmpb"
-	"github.com/org/envoy-control-plane/internal/revision"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
 )
 
 // VacatedNames returns the journal's names for the generated rules that a change removes or renumbers.
 // The names of raw routes are their author's, who may well keep one for another match.
 func VacatedNames(before, after *fsm.Revision) (vacated []string) {
-	hostTypes := revision.HostTypes()
-	mayHaveRoutes := func(c *fsmpb.Change) bool { return slices.Contains(hostTypes, c.GetTypeUrl()) }
-	if !before.HasDocuments() || !slices.ContainsFunc(fsm.Diff(before, after), mayHaveRoutes) {
+	if !before.HasDocuments() {
 		return nil
 	}
 	// A generated name starts with the ID of its document: kind/namespace/name/position.
 	isGenerated := func(name string) bool { return strings.Count(name, "/") >= 3 }
-	d := impact.Compare(before, after)
-	for _, c := range slices.Concat(d.Changes, d.Renamed) {
+	for _, c := range impact.ChangedRoutes(before, after) {
 		if c.Old == nil || !slices.ContainsFunc(c.Old.Logs, isGenerated) {
 			continue
 		}
