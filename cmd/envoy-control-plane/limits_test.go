@@ -120,6 +120,11 @@ state budget by 256 MiB for every further 6,000 sites, and [size the nodes](../d
 the HTTPS listener for its drain time, which is 10 minutes by default. That takes about 5 MiB for every 1,000 sites, so 100 separate changes
 within that time need 500 MiB among 1,000 sites. A new backend or certificate does not replace the listener.
 
+**A change translates only the sites that depend on it**, through a reference, a selector or a hostname. It translates the whole
+fleet, which is [several times slower](benchmarks.md#one-site-among-thousands), if that has Ingresses, comes from the Kubernetes controller or is at
+a limit. The same holds if a wildcard covers most sites, if their HTTPS port has a listener without a hostname, or if a Gateway has a
+health check or a protected route for all hostnames.
+
 **With Ingresses, each previous version takes about 13 MiB for every 1,000 TLS hosts**, or 25 MiB if they have policies such as a body limit.
 The Kubernetes controller [batches such changes](../kubernetes/managed-proxies.md#bursts-of-changes) for managed proxies. Give other proxies
 enough memory for the changes of one drain time.
