@@ -232,6 +232,12 @@ func TestConsole(t *testing.T) {
 	if err := routed(port, "/v2", "hello from v2"); err != nil {
 		t.Errorf("after a rejected change: %v", err)
 	}
+	b.press("Retry")
+	b.shows("dialog", "^Retry revision 3.*terminal filter.* updated listener edge")
+	b.accessible()
+	b.picture("console-retry")
+	b.press("Roll out again")
+	b.sees("Revision 6 restores", "3 synced")
 	b.press("Traffic")
 	b.sees("Requests per second", "p99")
 	b.accessible()

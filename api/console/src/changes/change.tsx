@@ -2,12 +2,14 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { get, path, Problem, query, send } from "../client/api";
+import { useData } from "../client/live";
 import { type ChangeSet, changeSet } from "./changeset";
-import { allChanges } from "../components/diff";
+import { Conflict, useBase } from "./conflict";
+import { allChanges, writtenChanges } from "../components/diff";
 import { Editor } from "../components/editor";
 import { clusterExample, routeExample } from "./examples";
 import { isProbeRefusal, useProbedWrite } from "../components/findings";
-import { draftOrigins } from "./origins";
+import { draftOrigins, ifKept } from "./origins";
 import { ChangeSummary, Reach } from "./summary";
 import { Button, Command, Trouble, useTitle, word } from "../components/parts";
 import { go, link, parameters } from "../client/route";
@@ -29,19 +31,29 @@ export const passable = [
   "would_shrink",
 ];
 
-/** Text that has not been applied, by fleet and purpose. */
-const drafts = new Map<string, string>();
-
 /** The result of a dry run. Its line numbers refer to the change set that was sent. */
 interface Trial { of?: string; set?: ChangeSet; changed?: Changed; error?: unknown }
 
 export function ChangePage({ tenant, fleet }: { tenant: string; fleet: string }) {
   useTitle("Edit " + fleet);
+  const edit = reference(parameters.value.get("edit"));
+  const collection = edit?.type === "document" ? ["documents"] : ["resources", edit?.type ?? ""];
+  const url = edit ? path("tenants", tenant, "fleets", fleet, ...collection, edit.name) : "";
+  const read = edit?.type === "document" ? readDocument : readResource;
+  const { data, error } = useData(url, { once: true, read });
+  if (edit && !data) return <main><h1>Edit <a href={link(tenant, "fleets", fleet)}>{fleet}</a></h1><Trouble error={error} /></main>;
+  return <ChangeForm tenant={tenant} fleet={fleet} loaded={data} reload={edit && (() => ifKept(read(url)))} />;
+}
+
+/** loaded is the YAML of the document or resource to edit, if there is one. */
+function ChangeForm({ tenant, fleet, loaded, reload }: {
+  tenant: string; fleet: string; loaded?: string; reload?: () => Promise<string | undefined>;
+}) {
+  const edited = useBase(loaded, reload);
   const base = path("tenants", tenant, "fleets", fleet);
-  const remove = reference(parameters.value.get("remove")), edit = reference(parameters.value.get("edit"));
+  const remove = reference(parameters.value.get("remove"));
   const add = parameters.value.has("add"), retranslate = parameters.value.has("retranslate");
-  const draft = `${base}?${parameters.value}`; // so that a removal never includes an abandoned edit
-  const [text, setText] = useState(drafts.get(draft) || (add ? routeExample(parameters.value.get("gateway") ?? undefined) : ""));
+  const [text, setText] = useState(loaded ?? (add ? routeExample(parameters.value.get("gateway") ?? undefined) : ""));
   const [message, setMessage] = useState("");
   const [strategy, setStrategy] = useState("");
   const [force, setForce] = useState(false);
@@ -53,18 +65,15 @@ export function ChangePage({ tenant, fleet }: { tenant: string; fleet: string })
   const body = text.trim() || remove || retranslate ? set.yaml || "{}" : ""; // a text may have only comments
   const forced = force ? "force=true" : "";
 
+  // The check follows the dry run, so it covers all changes up to the revision that Apply expects.
+  const dryRun = () => send<Changed>("POST", `${base}/changes?dry_run=true&content=true&${forced}`, body).finally(edited.check);
+  const attempt = `${round} ${edited.conflicts} ${forced} ${body}`;
   useEffect(() => {
-    if (edit) load(base, edit).then((stored) => setText(toYAML(stored)), (error) => setTrial({ error }));
-  }, [edit?.type, edit?.name]);
-  useEffect(() => { drafts.set(draft, text); }, [text]);
-
-  const attempt = `${round} ${forced} ${body}`;
-  useEffect(() => {
-    if (!body) { setTrial({}); return; }
+    if (!body || edited.conflicts) { setTrial({}); return; }
     let wanted = true;
     const settle = (result: Trial) => { if (wanted) setTrial({ of: attempt, set, ...result }); };
     const timer = setTimeout(() => {
-      send<Changed>("POST", `${base}/changes?dry_run=true&content=true&${forced}`, body).then((changed) => settle({ changed }), (error) => settle({ error }));
+      dryRun().then((changed) => settle({ changed }), (error) => settle({ error }));
     }, 400);
     return () => { wanted = false; clearTimeout(timer); };
   }, [attempt]);
@@ -74,12 +83,14 @@ export function ChangePage({ tenant, fleet }: { tenant: string; fleet: string })
   const mistakes = problem && trial.set ? located(problem, trial.set) : [];
   const previewed = !!changed && trial.of === attempt;
   const { apply, question } = useProbedWrite(`${forced} ${body}`, previewed, async (probe) => {
-    const { yaml } = changeSet(text, { ...rest, message: message || undefined, expect_revision: changed!.revision });
-    const done = await send<Changed>("POST", query(base + "/changes", { force, probe }), yaml).catch((e) => {
+    const write = ({ revision }: Changed) => {
+      const { yaml } = changeSet(text, { ...rest, message: message || undefined, expect_revision: revision });
+      return send<Changed>("POST", query(base + "/changes", { force, probe }), yaml);
+    };
+    const done = await writeAsPreviewed(changed!, write, dryRun).catch((e) => {
       if (!isProbeRefusal(e)) setRound(round + 1); // somebody else may have changed the fleet
       throw e;
     });
-    drafts.delete(draft);
     go(link(tenant, "fleets", fleet));
     return done.notices;
   });
@@ -97,6 +108,7 @@ export function ChangePage({ tenant, fleet }: { tenant: string; fleet: string })
           <Editor text={text} mistakes={mistakes} onText={setText} />
         </>
       )}
+      <Conflict name="this object" base={edited} show={(yaml = "") => yaml} mine={text} discard={setText} />
       {!body && (
         <div class="actions">
           <button type="button" onClick={() => setText(routeExample())}>Start with a Gateway and a route</button>
@@ -126,12 +138,29 @@ export function ChangePage({ tenant, fleet }: { tenant: string; fleet: string })
   );
 }
 
-/** Reads a document or resource in the form that a change set takes. Aliases and a TTL need a wrapper. */
-async function load(base: string, key: { type: string; name: string }): Promise<unknown> {
-  if (key.type === "document") return { ...await get<GatewayDocument>(`${base}/documents/${encodeURIComponent(key.name)}`), status: undefined };
-  const { name, aliases, ttl, resource } = await get<Resource>(`${base}/resources/${encodeURIComponent(key.type)}/${encodeURIComponent(key.name)}`);
-  if (!aliases && !ttl) return resource;
-  return { "@type": "type.googleapis.com/envoy.service.discovery.v3.Resource", name, aliases, ttl, resource };
+/** Writes a change. If the fleet has a newer revision, it continues only if the change still has the previewed effect. */
+async function writeAsPreviewed(seen: Changed, write: (preview: Changed) => Promise<Changed>, dryRun: () => Promise<Changed>) {
+  try {
+    return await write(seen);
+  } catch (e) {
+    if (!(e instanceof Problem) || e.code !== "revision_conflict") throw e;
+    const now = await dryRun();
+    const effect = (preview: Changed) => JSON.stringify([writtenChanges(preview), preview.warnings]);
+    const isComparable = !writtenChanges(now).some((change) => change.omitted);
+    if (isComparable && effect(now) === effect(seen)) return write(now);
+    throw new Error("Nothing was saved, because the fleet has changed. Review the new preview, and apply it again.");
+  }
+}
+
+async function readDocument(url: string): Promise<string> {
+  return toYAML({ ...await get<GatewayDocument>(url), status: undefined });
+}
+
+/** Reads a resource in the form that a change set takes. Aliases and a TTL need a wrapper. */
+async function readResource(url: string): Promise<string> {
+  const { name, aliases, ttl, resource } = await get<Resource>(url);
+  if (!aliases && !ttl) return toYAML(resource);
+  return toYAML({ "@type": "type.googleapis.com/envoy.service.discovery.v3.Resource", name, aliases, ttl, resource });
 }
 
 /** Parses "cluster/web" or "document/HTTPRoute/default/shop". */

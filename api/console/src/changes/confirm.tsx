@@ -1,4 +1,4 @@
-// Shows what an approval, a promotion, an abort or an undo would do, and does it only for the rollout that was shown.
+// Shows what an approval, a promotion, an abort, a retry or an undo would do, and does it only for the rollout that was shown.
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { get, Problem, query, send } from "../client/api";
@@ -10,9 +10,9 @@ import { comparisonUrl, readComparison } from "./reads";
 import { ChangeSummary } from "./summary";
 import { useData } from "../client/live";
 import { Button, count, Panel, Trouble } from "../components/parts";
-import type { Changed, Rollout, RolloutList } from "../wire";
+import type { Changed, Diff, Fleet, Rollout, RolloutList } from "../wire";
 
-export type Action = "promote" | "promote all" | "abort" | "undo";
+export type Action = "promote" | "promote all" | "abort" | "retry" | "undo";
 
 const proxies = (n: number) => count(n, "proxy", "proxies");
 const stepOf = (r: Rollout) => r.steps[r.step - 1]!;
@@ -35,18 +35,19 @@ export function awaitsApproval(r: Rollout): boolean {
 function outdated(action: Action, shown: Rollout, now: Rollout): string {
   if (now.to !== shown.to) return `Revision ${now.to} has replaced revision ${shown.to}.`;
   if (now.state !== shown.state && now.ended) return `The rollout has ended and is ${now.state}.`;
-  if (action === "abort" || action === "undo") return "";
+  if (action !== "promote" && action !== "promote all") return "";
   if (now.spread) return "The revision has reached all proxies.";
   if (now.step !== shown.step) return `The rollout has moved to step ${now.step}.`;
   if (now.state !== shown.state || now.cause !== shown.cause) return `The rollout is now ${now.state}${now.reason ? ": " + now.reason : ""}.`;
   return "";
 }
 
-/** Aborts or promotes a rollout. It is read again first, because the request cannot make its state a condition. */
+/** Aborts, retries or promotes a rollout. It is read again first, because the request cannot make its state a condition. */
 async function control(base: string, action: Action, shown: Rollout) {
   const why = outdated(action, shown, await get<Rollout>(base + "/rollout?consistency=strong"));
   if (why) throw new Error(`Nothing was changed. ${why}`);
   if (action === "abort") return send<Changed>("POST", query(base + "/rollout/abort", { expect_revision: shown.to }));
+  if (action === "retry") return send<Changed>("POST", query(base + "/rollout/retry", { revision: shown.to }));
   return send<Changed>("POST", query(base + "/rollout/promote", { expect_revision: shown.to, expect_step: shown.step }), { full: action === "promote all" });
 }
 
@@ -85,6 +86,7 @@ export function Confirmation({ base, action, now, close, done }: {
     "promote": [`Promote revision ${shown.to} to the next step?`, "Promote"],
     "promote all": [`Promote revision ${shown.to} to all proxies?`, "Promote"],
     "abort": [`Abort the rollout of revision ${shown.to}?`, "Abort and roll back"],
+    "retry": [`Retry revision ${shown.to}?`, "Roll out again"],
     "undo": [`Undo revision ${shown.to}?`, `Roll back to revision ${shown.site_check?.last_good ?? shown.from}`],
   }[action];
   const confirm = (ready: boolean) => <div class="actions"><Button kind="main" work={work} disabled={!ready || !!why}>{text}</Button></div>;
@@ -94,6 +96,7 @@ export function Confirmation({ base, action, now, close, done }: {
       {action === "abort" || action === "undo"
         ? <Rollback base={base} action={action} r={shown} reached={why || now.spread ? undefined : stepOf(now).proxies}
           force={force} setForce={setForce} confirm={confirm} />
+        : action === "retry" ? <Retry base={base} r={shown} confirm={confirm} />
         : <Promotion base={base} r={shown} full={action === "promote all"} confirm={confirm} />}
     </Panel>
   );
@@ -135,6 +138,26 @@ function Rollback({ base, action, r, reached, force, setForce, confirm }: {
       <Trouble error={error} />
       {canForce && <label><input type="checkbox" checked={force} onChange={() => setForce(!force)} /> Force this change</label>}
       <ChangeSummary lead={lead} origins={origins} preview={effect} decision={confirm(!!effect)} />
+    </>
+  );
+}
+
+/** A retry has no dry run, so this compares the fleet's current revision with the one that the retry restores. */
+function Retry({ base, r, confirm }: { base: string; r: Rollout; confirm: Confirm }) {
+  const { data, error } = useData(base, {
+    once: true,
+    read: async (url) => {
+      const { revision } = await get<Fleet>(url);
+      const [preview, origins] = await Promise.all([get<Diff>(comparisonUrl(url, revision, r.to)), revisionOrigins(url, r.from + 1, r.to)]);
+      return { preview, origins };
+    },
+  });
+  const lead = data && <p>This rolls out the content of <b>revision {r.to}</b> again, as a new revision with the same strategy.</p>;
+  return (
+    <>
+      <Trouble error={error} />
+      {r.reason && <p class="trouble">The last attempt ended: {r.reason}</p>}
+      <ChangeSummary lead={lead} {...data} decision={confirm(!!data)} />
     </>
   );
 }

@@ -28,7 +28,12 @@ export function draftOrigins(message?: string): Origins {
 
 /** Resolves to undefined if the object no longer exists. */
 export function getIfKept<T>(url: string, signal?: AbortSignal): Promise<T | undefined> {
-  return get<T>(url, signal).catch((error) => {
+  return ifKept(get<T>(url, signal));
+}
+
+/** Like getIfKept, for any read. */
+export function ifKept<T>(read: Promise<T>): Promise<T | undefined> {
+  return read.catch((error) => {
     if (error instanceof Problem && (error.status === 404 || error.status === 410)) return undefined;
     throw error;
   });

@@ -62,7 +62,7 @@ export function RolloutPanel({ tenant, fleet }: { tenant: string; fleet: Fleet }
         {spreading && !last && ask("promote all", "Promote to all proxies")}
         {open(r) && r.spread && r.culprit && <Button work={act("resume")}>Keep the change</Button>}
         {open(r) && fleet.stable > 0 && ask("abort", "Abort", "danger")}
-        {r.state === "Degraded" && <Button work={act("retry")}>Retry</Button>}
+        {r.state === "Degraded" && ask("retry", "Retry")}
         {r.state === "Healthy" && r.from > 0 && r.to === fleet.revision && ask("undo", "Undo")}
       </div>}
       <Command text={`ecpctl rollout status --fleet ${word(fleet.name)}`} />

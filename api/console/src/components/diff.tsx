@@ -15,9 +15,14 @@ const context = 3;
 /** Returns all changes, documents first. */
 export function allChanges({ documents, changed }: Partial<Differences>): Change[] { return [...documents ?? [], ...changed ?? []]; }
 
-/** Names the first few changes. Generated resources only repeat what the documents say, so they are left out. */
+/** Leaves out the generated resources, which only repeat what the documents say. */
+export function writtenChanges(differences: Partial<Differences>): Change[] {
+  return allChanges(differences).filter((c) => !differences.documents?.length || !isGenerated(c));
+}
+
+/** Names the first few changes. */
 export function summary(differences: Partial<Differences>): string {
-  const written = allChanges(differences).filter((c) => !differences.documents?.length || !isGenerated(c));
+  const written = writtenChanges(differences);
   return written.length ? few(written.map((c) => (c.type === "document" ? `${c.op} ${c.name}` : `${c.op} ${c.type} ${c.name}`))) : "";
 }
 
@@ -25,7 +30,7 @@ export function summary(differences: Partial<Differences>): string {
 export function Changes({ changed, documents, folded = false }: Differences & { folded?: boolean }) {
   const [open, setOpen] = useState(false);
   const generated = documents?.length ? changed.filter(isGenerated) : [];
-  const written = documents?.length ? [...documents, ...changed.filter((c) => !isGenerated(c))] : changed;
+  const written = writtenChanges({ changed, documents });
   if (!written.length) return <p>No differences.</p>;
   return (
     <div class="changes">
@@ -88,6 +93,12 @@ function addresses({ before, after }: Change): string {
   };
   const parts = [...only("adds", of(after), of(before)), ...only("removes", of(before), of(after))];
   return parts.length ? ": " + parts.join("; ") : "";
+}
+
+/** The difference between two texts. same is shown if there is none. */
+export function TextDiff({ before, after, same }: { before: string; after: string; same: string }) {
+  const lines = useMemo(() => compare(before.trimEnd().split("\n"), after.trimEnd().split("\n")), [before, after]);
+  return lines.some((line) => line.sign !== " ") ? <Lines lines={lines} /> : <p>{same}</p>;
 }
 
 function Lines({ lines }: { lines: Line[] }) {

@@ -49,12 +49,13 @@ export function useDraft<T extends Record<string, string>>(initial: T) {
   const bind = (name: keyof T & string) => ({
     name, value: draft[name], spellcheck: false, autocomplete: "off", onInput: (e: Event) => set(name, (e.currentTarget as HTMLInputElement).value),
   });
-  return { draft, set, bind };
+  return { draft, set, bind, replace: setDraft };
 }
 
-/** Runs work when a form is submitted, once at a time, and keeps its error. */
-export function useSubmit(work: () => Promise<unknown>) {
+/** Runs work when a form is submitted, once at a time, and keeps its error until subject changes. */
+export function useSubmit(work: () => Promise<unknown>, subject?: unknown) {
   const [{ busy, error }, setState] = useState<{ busy: boolean; error?: unknown }>({ busy: false });
+  useEffect(() => setState((old) => ({ busy: old.busy })), [subject]);
   const onSubmit = (e: Event) => {
     e.preventDefault();
     if (busy) return;

@@ -1,6 +1,7 @@
 // The texts of the site form, and the patch that they stand for. A patch has only the fields that were changed,
 // so edits to the site's documents survive, and so does any option that the form does not show.
 import { filledResponses, parseResponses, showResponses } from "./responses";
+import { toYAML } from "../components/yaml";
 import type { SitePatch, SiteSpec } from "../wire";
 
 /** Converts between a value of the API and the text of its control. An empty text is parsed as null, which resets the field. */
@@ -54,6 +55,20 @@ export function draftOf(host: string, fleet: string, spec?: SiteSpec) {
 }
 
 export type Draft = ReturnType<typeof draftOf>;
+
+const secrets = ["basic_auth", "oidc_client_secret"];
+
+/** Lists the filled fields for a comparison, without the values of secrets. */
+export function describeDraft(draft: Draft): string {
+  const filled = Object.entries(draft).filter(([, value]) => value);
+  return toYAML(Object.fromEntries(filled.map(([name, value]) => [name, secrets.includes(name) ? "hidden" : value])));
+}
+
+/** Applies the edits that lead from stored to draft to a newer version of the site. */
+export function mergeDraft(draft: Draft, stored: Draft, newer: Draft): Draft {
+  const edited = Object.entries(draft).filter(([name, value]) => value !== stored[name as keyof Draft]);
+  return { ...newer, ...Object.fromEntries(edited) };
+}
 
 const defaults: Partial<Draft> = { http_port: "80", https_port: "443", proxy_headers: "set" };
 

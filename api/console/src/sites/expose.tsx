@@ -1,9 +1,11 @@
 // The form that adds, changes and deletes a site.
 import { useState } from "preact/hooks";
 import { mayChange, path, Problem } from "../client/api";
+import { Conflict, useBase } from "../changes/conflict";
+import { getIfKept } from "../changes/origins";
 import { siteControls } from "./controls";
 import { allChanges } from "../components/diff";
-import { draftOf, hasBackend, isPortOnly, patchOf, type Draft } from "./draft";
+import { describeDraft, draftOf, hasBackend, isPortOnly, mergeDraft, patchOf } from "./draft";
 import { showFindings, useProbedWrite } from "../components/findings";
 import { Field, useDraft, useSubmit } from "../components/form";
 import { needsTerms } from "../secrets/issuers";
@@ -22,7 +24,7 @@ export function NewSite({ tenant }: { tenant: string }) {
     <main>
       <h1>Add site</h1>
       <Trouble error={error} />
-      {fleets && <SiteForm tenant={tenant} fleets={fleets} initial={draftOf("", fleets.length > 1 ? "" : fleets[0] ?? "edge")} />}
+      {fleets && <SiteForm tenant={tenant} fleets={fleets} place={{ host: "", fleet: fleets.length > 1 ? "" : fleets[0] ?? "edge" }} />}
     </main>
   );
 }
@@ -38,25 +40,36 @@ export function EditSite({ tenant, fleet, host }: { tenant: string; fleet: strin
         {editable && <div class="actions"><button type="button" class="danger" onClick={() => setDeleting(true)}>Delete site</button></div>}
       </div>
       <Trouble error={error} />
-      {editable ? <SiteForm tenant={tenant} initial={draftOf(main, fleet, site.spec)} />
+      {editable ? <SiteForm tenant={tenant} place={{ host: main, fleet }} loaded={settingsOf(site)} />
         : site && <p>{site.spec ? "Editing this site needs the operator role." : "This site is defined by documents or Envoy resources. Edit those on its fleet's page."}</p>}
       {deleting && <Panel title={`Delete ${main}?`} dismiss="Cancel" close={() => setDeleting(false)}><Deletion tenant={tenant} fleet={fleet} host={main} /></Panel>}
     </main>
   );
 }
 
-/** fleets are the choices for a new site. */
-function SiteForm({ tenant, initial, fleets }: { tenant: string; initial: Draft; fleets?: string[] }) {
-  const [stored] = useState(initial), form = useDraft(stored), { draft } = form, [message, setMessage] = useState("");
-  const host = draft.host.trim().toLowerCase(), fleet = draft.fleet.trim(), patch = patchOf(draft, stored, !!fleets);
+type Settings = Pick<Site, "version" | "spec">;
+
+/** Returns undefined for a site that the form cannot edit. */
+function settingsOf(site?: Site): Settings | undefined {
+  return site?.spec && { version: site.version, spec: site.spec };
+}
+
+/** fleets are the choices for a new site, and loaded has the settings of an existing one. */
+function SiteForm({ tenant, place, loaded, fleets }: { tenant: string; place: { host: string; fleet: string }; loaded?: Settings; fleets?: string[] }) {
+  const base = useBase(loaded, () => getIfKept<Site>(sitePath(tenant, place.fleet, place.host)).then(settingsOf));
+  const draftFor = (site?: Settings) => draftOf(place.host, place.fleet, site?.spec);
+  const stored = draftFor(base.value), form = useDraft(stored), { draft } = form, [message, setMessage] = useState("");
+  const host = draft.host.trim().toLowerCase(), fleet = draft.fleet.trim(), patch = patchOf(draft, stored, !base.value);
   const mode = isPortOnly(draft) ? "none" : draft["tls.mode"];
   const { data: issuers } = useData<IssuerList>(mode === "auto" ? path("tenants", tenant, "issuers") : "", { once: true });
   const asksTerms = !!issuers && needsTerms(issuers.items, [host, ...draft.alias.split(/[\s,]+/).filter(Boolean)]);
   const { data: secrets } = useData<SecretList>(mode === "secret" ? path("tenants", tenant, "secrets") + "?limit=1000" : "", { kinds: /^secret_/ });
-  const lacksBackend = !hasBackend(draft) && (!!fleets || draft.backend !== stored.backend);
+  const lacksBackend = !hasBackend(draft) && (!base.value || draft.backend !== stored.backend);
   const lacksCertificate = mode === "secret" && !draft["tls.secret"].trim();
   const ready = host && fleet && !lacksBackend && !lacksCertificate && JSON.stringify(patch) !== "{}";
-  const { result, error: refusal, override, apply } = useSiteWrite("PATCH", ready ? sitePath(tenant, fleet, host) : "", patch);
+  const expected = loaded && { version: base.value?.version ?? "none", check: base.check };
+  const url = ready && !base.conflicts ? sitePath(tenant, fleet, host) : "";
+  const { result, error: refusal, override, apply } = useSiteWrite("PATCH", url, patch, expected);
   const [passwords, setPasswords] = useState<Record<string, string>>(), leave = () => go(link(tenant, "sites", fleet, host));
   const probed = useProbedWrite(JSON.stringify([fleet, host, patch]), !!result, async (probe) => {
     const done = await apply(message || undefined, probe);
@@ -64,7 +77,7 @@ function SiteForm({ tenant, initial, fleets }: { tenant: string; initial: Draft;
     else leave();
     return done.change?.notices;
   });
-  const { busy, error, onSubmit } = useSubmit(probed.apply);
+  const { busy, error, onSubmit } = useSubmit(probed.apply, base.value);
   if (passwords) return <Passwords passwords={passwords} close={leave} />;
 
   const errors = refusal instanceof Problem ? refusal.errors : [], controls = siteControls(form, errors), { input, select, check } = controls;
@@ -97,10 +110,13 @@ function SiteForm({ tenant, initial, fleets }: { tenant: string; initial: Draft;
   // The fields have now taken their own errors; the preview shows the rest.
   const marked = controls.placed.size, allMarked = marked > 0 && marked === errors.length;
   const correction = `Correct the marked ${marked > 1 ? "fields" : "field"}${override ? ", or override" : ""}.`;
+  // A deleted site has no documents that could set its TLS mode.
+  const merge = (theirs?: Settings) => form.replace(theirs ? mergeDraft(draft, stored, draftFor(theirs)) : { ...draft, "tls.mode": draft["tls.mode"] || "auto" });
   const changes = !!result && (allChanges(result.change ?? {}).length > 0 || !!result.actions?.length);
   const replaces = !!fleets && !!result?.previous;
   // The preview can be out of view, so the bar with Apply points to it.
   const status = () => {
+    if (base.conflicts) return "Conflict: see the preview.";
     if (refusal) return allMarked ? correction : "Refused: see the preview.";
     if (!result) return ready ? "Checking…" : "";
     if (!changes) return "Nothing to change.";
@@ -113,6 +129,8 @@ function SiteForm({ tenant, initial, fleets }: { tenant: string; initial: Draft;
         {fields}
         <section class="card preview" aria-label="Preview">
           <h2>Preview</h2>
+          <Conflict name="this site" base={base} show={(site) => describeDraft(draftFor(site))} mine={describeDraft(draft)}
+            discard={(theirs) => form.replace(draftFor(theirs))} merge={merge} />
           {!ready && <p class="hint">{fleets ? "Enter a hostname and a backend" : "Change a field"} to see the effect. Nothing is saved until you click Apply.</p>}
           {allMarked ? <p>{correction}</p> : <Trouble error={refusal} />}
           {override}

@@ -13,12 +13,15 @@ const defaultPage = `<!doctype html>
 <p>Please try again later.</p>
 `;
 
-export function MaintenanceDialog({ tenant, fleet, host, action, close }: {
-  tenant: string; fleet: string; host: string; action: "start" | "end"; close: () => void;
+export function MaintenanceDialog({ tenant, fleet, host, version, action, close }: {
+  tenant: string; fleet: string; host: string;
+  /** That of the site on the page, or absent if it has been deleted. */
+  version?: string;
+  action: "start" | "end"; close: () => void;
 }) {
   const [page, setPage] = useState(defaultPage), starts = action === "start", label = "Maintenance page";
-  const url = page.trim() ? sitePath(tenant, fleet, host) : "";
-  const { result, error: refusal, override, apply } = useSiteWrite("PATCH", url, { maintenance: starts ? page : null });
+  const url = page.trim() && version ? sitePath(tenant, fleet, host) : "";
+  const { result, error: refusal, override, apply } = useSiteWrite("PATCH", url, { maintenance: starts ? page : null }, { version });
   const probed = useProbedWrite(page, !!result, async (probe) => {
     const done = await apply(`${action} the maintenance of ${host}`, probe);
     close();
@@ -39,7 +42,7 @@ export function MaintenanceDialog({ tenant, fleet, host, action, close }: {
             )}
           </Field>
         )}
-        <Trouble error={refusal ?? error} />
+        <Trouble error={version ? refusal ?? error : "This site no longer exists."} />
         {override}
         <Effect of={result} decision={<><div class="actions"><button class="main" disabled={busy || !result}>{starts ? "Start" : "End"}</button></div>{probed.question}</>} />
         <Command text={`ecpctl expose ${word(host)} ${starts ? "--maintenance page.html" : "--without maintenance"} --fleet ${word(fleet)}`} />

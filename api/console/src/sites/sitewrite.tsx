@@ -18,21 +18,40 @@ const overrides: Record<string, string> = {
   ...Object.fromEntries(passable.map((code) => [code, "Force this change"])),
 };
 
-/** Previews a write, and performs it for the revision that was previewed. A forced write applies only to the body that was refused. */
-export function useSiteWrite(method: string, url: string, body: SitePatch) {
-  const request = url && url + JSON.stringify(body), [forced, setForced] = useState({ request: "", code: "" });
+/** The site that a write is meant for. */
+interface Expected {
+  /** "none" if the site must not exist. */
+  version?: string;
+  /** Fails if the site has changed. The version does not cover the settings of its Gateway. */
+  check?: () => Promise<void>;
+}
+
+/**
+ * Previews a write, and performs it for the expected version, or else for the revision that was previewed.
+ * A forced write applies only to the body that was refused.
+ */
+export function useSiteWrite(method: string, url: string, body: SitePatch, { version, check }: Expected = {}) {
+  const request = url && url + JSON.stringify([version, body]), [forced, setForced] = useState({ request: "", code: "" });
   const force = !!request && forced.request === request, [round, setRound] = useState(0);
-  const write = (dry_run: boolean, more?: SitePatch, probe?: string) => (
-    send<SiteChanged>(method, query(url, { dry_run, content: dry_run, force, probe, create: method === "PATCH" }), { ...body, ...more }));
-  const { result, error } = useDryRun(request && `${round} ${force} ${request}`, () => write(true));
+  const write = (dry_run: boolean, more?: SitePatch, probe?: string) => {
+    const create = method === "PATCH" && !version;
+    return send<SiteChanged>(method, query(url, { dry_run, content: dry_run, force, probe, create, expect_version: version }), { ...body, ...more });
+  };
+  const { result, error } = useDryRun(request && `${round} ${force} ${request}`, () => write(true).finally(check));
   const code = force ? forced.code : error instanceof Problem ? error.code : "";
   const override = overrides[code] && (
     <label><input type="checkbox" name="force" checked={force} onChange={() => setForced({ request: force ? "" : request, code })} /> {overrides[code]}</label>
   );
-  const apply = (message?: string, probe?: string) => write(false, { message, expect_revision: result?.change?.revision }, probe).catch((e) => {
-    if (!isProbeRefusal(e)) setRound(round + 1); // somebody else may have changed the fleet
-    throw e;
-  });
+  const apply = async (message?: string, probe?: string) => {
+    const affectsOthers = force || !version;
+    try {
+      await check?.();
+      return await write(false, { message, expect_revision: affectsOthers ? result?.change?.revision : undefined }, probe);
+    } catch (e) {
+      if (!isProbeRefusal(e)) setRound(round + 1); // somebody else may have changed the fleet
+      throw e;
+    }
+  };
   return { result, error, override, apply };
 }
 
