@@ -11,7 +11,7 @@ import { Shell } from "./shell/shell";
 import type { Whoami } from "./wire";
 
 function Root() {
-  return <>{expired.value && <Expired />}<App /></>;
+  return <>{expired.value && !locked.value && <Expired />}<App /></>;
 }
 
 function App() {

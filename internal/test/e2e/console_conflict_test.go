@@ -70,13 +70,16 @@ func (b *browser) hasValue(field, pattern string) {
 	})()`, field, pattern))
 }
 
-// TestConsoleConflicts has a colleague change what a form shows, between its preview and Apply.
-func TestConsoleConflicts(t *testing.T) {
+// TestConsoleEditing checks that forms overwrite no colleague's change, and lose no input. Its steps share a cluster.
+func TestConsoleEditing(t *testing.T) {
 	t.Parallel()
 	p := openEditedSite(t)
 	p.mergeWithColleague()
 	p.recreateDeletedSite()
 	p.editResourceWithColleague()
+	p.keepDialogOpen()
+	p.keepUnsavedEdits()
+	p.loseResponse()
 }
 
 func (p *editedSite) mergeWithColleague() {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -32,6 +33,10 @@ import (
 type browser struct {
 	t   *testing.T
 	ctx context.Context
+	// stays makes the user decline to leave a page with unsaved input.
+	stays atomic.Bool
+	// questions counts how often the user has answered whether to leave.
+	questions atomic.Int64
 }
 
 func openConsole(t *testing.T, node string) *browser {
@@ -40,19 +45,30 @@ func openConsole(t *testing.T, node string) *browser {
 	if err != nil {
 		t.Fatal(err)
 	}
+	b := &browser{t: t}
 	ctx, cancel := chromedp.NewContext(context.Background(),
 		chromedp.WithAllocatorOptions(chromedp.ExecPath(chromium), chromedp.NoSandbox, chromedp.StartTimeout(testkit.Patience)),
 		chromedp.WithListener(func(event any) {
-			if e, ok := event.(*runtime.EventExceptionThrown); ok {
+			switch e := event.(type) {
+			case *runtime.EventExceptionThrown:
 				t.Errorf("the page failed: %+v", e.ExceptionDetails)
+			case *page.EventJavascriptDialogOpening:
+				go b.answer() // a listener must not wait for the browser
 			}
 		}))
 	t.Cleanup(cancel)
-	b := &browser{t: t, ctx: ctx}
+	b.ctx = ctx
 	if err := chromedp.Do(ctx, chromedp.EmulateViewport(1440, 900), chromedp.Navigate(node)); err != nil {
 		t.Fatal(err)
 	}
 	return b
+}
+
+// answer closes the browser's question whether to leave the page.
+func (b *browser) answer() {
+	// An error means that the browser has closed, or else shows as a page that does not respond.
+	_, _ = chromedp.Call(b.ctx, page.HandleJavaScriptDialog, page.HandleJavaScriptDialogParams{Accept: !b.stays.Load()})
+	b.questions.Add(1)
 }
 
 // eval runs a script, and returns the text that it gives.
@@ -194,8 +210,8 @@ func TestConsole(t *testing.T) {
 	}
 
 	leader := c.leader()
-	page := c.nodes[(leader+1)%3]
-	b := openConsole(t, page.URL()+"/#/default/fleets")
+	node := c.nodes[(leader+1)%3]
+	b := openConsole(t, node.URL()+"/#/default/fleets")
 	b.press("edge")
 	b.sees("3 synced", "Healthy", "edge-2")
 	b.press("Edit configuration")
@@ -242,7 +258,7 @@ func TestConsole(t *testing.T) {
 	b.sees("Requests per second", "p99")
 	b.accessible()
 
-	page.Kill()
+	node.Kill()
 	b.sees("This node is not responding")
 	c.start()
 	b.press("History")

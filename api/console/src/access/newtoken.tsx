@@ -2,12 +2,14 @@
 // one element: never in storage, an address or a form field, which browsers save with the history.
 import { Copy } from "lucide-preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useUnsaved } from "../client/unsaved";
 import type { TokenMade } from "../wire";
 
 export function NewToken({ made, close }: { made: TokenMade; close: () => void }) {
   const heading = useRef<HTMLHeadingElement>(null);
   const value = useRef<HTMLElement>(null);
   const [outcome, setOutcome] = useState("");
+  useUnsaved(outcome !== "Copied.");
   useEffect(() => heading.current?.focus(), []);
   // The browser's back button can restore a page that was left, with its state.
   useLayoutEffect(() => {

@@ -12,7 +12,8 @@ import { isProbeRefusal, useProbedWrite } from "../components/findings";
 import { draftOrigins, ifKept } from "./origins";
 import { ChangeSummary, Reach } from "./summary";
 import { Button, Command, Trouble, useTitle, word } from "../components/parts";
-import { go, link, parameters } from "../client/route";
+import { goAfterSave, link, parameters } from "../client/route";
+import { useUnsaved } from "../client/unsaved";
 import type { GatewayDocument } from "../fleets/document";
 import type { Changed, FieldError, Resource } from "../wire";
 import { toYAML } from "../components/yaml";
@@ -53,8 +54,10 @@ function ChangeForm({ tenant, fleet, loaded, reload }: {
   const base = path("tenants", tenant, "fleets", fleet);
   const remove = reference(parameters.value.get("remove"));
   const add = parameters.value.has("add"), retranslate = parameters.value.has("retranslate");
-  const [text, setText] = useState(loaded ?? (add ? routeExample(parameters.value.get("gateway") ?? undefined) : ""));
+  const initial = edited.value ?? (add ? routeExample(parameters.value.get("gateway") ?? undefined) : "");
+  const [text, setText] = useState(initial);
   const [message, setMessage] = useState("");
+  useUnsaved(text !== initial || !!message);
   const [strategy, setStrategy] = useState("");
   const [force, setForce] = useState(false);
   const [round, setRound] = useState(0);
@@ -91,7 +94,7 @@ function ChangeForm({ tenant, fleet, loaded, reload }: {
       if (!isProbeRefusal(e)) setRound(round + 1); // somebody else may have changed the fleet
       throw e;
     });
-    go(link(tenant, "fleets", fleet));
+    goAfterSave(link(tenant, "fleets", fleet));
     return done.notices;
   });
   const command = retranslate ? "retranslate" : remove?.type === "document" && !text ? `delete document ${word(remove.name)}` : "apply -f FILE";

@@ -1,7 +1,8 @@
 // Requests to the REST API of the node that has served the page.
 import { signal } from "@preact/signals";
 import { Problem } from "./rest";
-import { bearer, locked, rejected, token, viaEcpctl } from "../session/session";
+import { hasUnsaved } from "./unsaved";
+import { awaitOtherToken, bearer, locked, rejected, token, viaEcpctl } from "../session/session";
 import type { Whoami } from "../wire";
 
 export { path, Problem, query } from "./rest";
@@ -133,6 +134,10 @@ async function request<T>(url: string, init: RequestInit): Promise<T> {
   }
   const problem = new Problem(answer.status, body?.code ?? "", body?.detail || body?.title || `${answer.status} ${answer.statusText}`, body?.errors, body?.readiness);
   if (answer.status === 401 && rejected(used, problem.message)) return request(url, init);
+  if (answer.status === 401 && used && !viaEcpctl && hasUnsaved()) { // the sign-in page would replace the form
+    await awaitOtherToken(used, problem.message);
+    return request(url, init);
+  }
   if (answer.status === 401) locked.value = problem.message;
   throw problem;
 }

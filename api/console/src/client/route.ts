@@ -1,8 +1,13 @@
 // The address of a page is behind the "#": "#/default/fleets/edge?q=zone%3Deu".
 import { computed, signal } from "@preact/signals";
+import { markSaved, mayLeave } from "./unsaved";
 
 const hash = signal(location.hash);
-addEventListener("hashchange", () => { hash.value = location.hash; });
+// A hashchange cannot be cancelled, so staying on the page means restoring its address.
+addEventListener("hashchange", () => {
+  if (location.hash === hash.value || mayLeave()) hash.value = location.hash;
+  else history.pushState(null, "", hash.value);
+});
 
 /** The decoded parts of the present address. */
 export const route = computed(() => hash.value.replace(/^#\/?|\?.*$/g, "").split("/").map(decode));
@@ -15,6 +20,12 @@ export function link(...parts: (string | number)[]): string {
 }
 
 export function go(to: string) { location.hash = to; }
+
+/** Opens a page without asking about the form that has just been saved. */
+export function goAfterSave(to: string) {
+  markSaved();
+  go(to);
+}
 
 /** Changes one parameter, without a new entry in the browser's history. */
 export function setParameter(name: string, value: string) {

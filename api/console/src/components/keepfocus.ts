@@ -21,3 +21,8 @@ export function useKeptFocus(container: RefObject<HTMLElement | null>) {
     fallback.focus({ preventScroll: true });
   });
 }
+
+/** The `ref` of an element that replaces a form, such as the heading of its result. */
+export function takeFocus(element: HTMLElement | null) {
+  element?.focus();
+}

@@ -4,6 +4,7 @@ import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Problem } from "../client/api";
+import { useUnsaved } from "../client/unsaved";
 import { Badge } from "./badge";
 import { formatDate, formatDateTime } from "./time";
 
@@ -91,7 +92,7 @@ export function Button({ work, children, kind = "", disabled }: {
   );
 }
 
-/** A side panel. As a modal dialog, it closes on Escape and then returns the focus. */
+/** A side panel. As a modal dialog, it closes on Escape and then returns the focus. A click beside it closes it only until it has input. */
 export function Panel({ title, dismiss = "Close", close, children }: {
   title: ComponentChildren; dismiss?: string; close: () => void; children: ComponentChildren;
 }) {
@@ -102,9 +103,19 @@ export function Panel({ title, dismiss = "Close", close, children }: {
     dialog.current.close();
     close();
   };
-  const onClick = (e: MouseEvent) => { if (e.target === dialog.current || (e.target as Element).closest("a")) hide(); };
+  const [hasInput, setHasInput] = useState(false);
+  useUnsaved(hasInput);
+  // A text selection that ends beside the panel is also a click on the dialog, so only the press counts.
+  const pressedBeside = useRef(false);
+  const onPointerDown = (e: Event) => { pressedBeside.current = e.target === dialog.current; };
+  const onClick = (e: MouseEvent) => {
+    const dismisses = e.target === dialog.current && pressedBeside.current && !hasInput;
+    if (dismisses || (e.target as Element).closest("a")) hide();
+  };
+  const onCancel = (e: Event) => { if (e.target === dialog.current) hide(); }; // that of a file picker bubbles
   return (
-    <dialog ref={dialog} class="panel" aria-labelledby="panel-title" onCancel={hide} onClose={hide} onClick={onClick}>
+    <dialog ref={dialog} class="panel" aria-labelledby="panel-title" onCancel={onCancel} onClose={hide}
+      onPointerDown={onPointerDown} onClick={onClick} onInput={() => setHasInput(true)}>
       <div>
         <div class="row"><h2 id="panel-title">{title}</h2><button type="button" onClick={hide}>{dismiss}</button></div>
         {children}

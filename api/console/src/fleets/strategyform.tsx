@@ -1,6 +1,7 @@
 // The tab that shows and edits a fleet's rollout strategy.
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { get, mayChange, path, query, send } from "../client/api";
+import { useUnsaved } from "../client/unsaved";
 import { Field, useSubmit } from "../components/form";
 import { Command, Trouble, word } from "../components/parts";
 import type { Fleet, FleetWritten, Strategy } from "../wire";
@@ -42,6 +43,7 @@ function StrategyForm({ fleet }: { fleet: Fleet }) {
   const [received, setReceived] = useState<Fleet | FleetWritten>(fleet);
   const current = strategyOf(received.index > fleet.index ? received : fleet);
   const { base, draft } = edit ?? { base: current, draft: toDraft(current) };
+  useUnsaved(!!edit);
 
   function change(part: Partial<Draft>) {
     setEdit({ base, draft: { ...draft, ...part } });

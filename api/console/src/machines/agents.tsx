@@ -5,6 +5,7 @@ import { collect, hasRole, path, query, send } from "../client/api";
 import { AgentHealth, DrainButton } from "./drain";
 import { Field, useDraft, useSubmit } from "../components/form";
 import { useKeptFocus } from "../components/keepfocus";
+import { takeFocus } from "../components/keepfocus";
 import { useData } from "../client/live";
 import { Ago, Badge, Button, Command, count, Pager, Panel, Trouble, usePages, useTitle, word } from "../components/parts";
 import { link } from "../client/route";
@@ -121,7 +122,7 @@ function NewToken({ tenant, existing, done }: { tenant: string; existing: JoinTo
   if (created) {
     return (
       <>
-        <p role="status">
+        <p role="status" ref={takeFocus} tabIndex={-1}>
           This token admits {count(created.uses, "machine")} to {created.fleet_created && "the new"} fleet <b>{created.fleet}</b> until {formatDateTime(created.expires)}.
           Copy it now: <b>it is shown only once.</b>
         </p>

@@ -4,7 +4,7 @@ import { get, path, Problem, query, send } from "../client/api";
 import { Remarks } from "../components/diff";
 import { Field, TextFile, useDraft, useDryRun, useSubmit } from "../components/form";
 import { Command, Panel, Trouble, word } from "../components/parts";
-import { go, link } from "../client/route";
+import { goAfterSave, link } from "../client/route";
 import type { SecretWritten } from "../wire";
 
 export function UploadButton({ tenant, name }: { tenant: string; name?: string }) {
@@ -29,7 +29,7 @@ function Upload({ tenant, fixed, done }: { tenant: string; fixed?: string; done:
   const { busy, error, onSubmit } = useSubmit(async () => {
     await write(false);
     done();
-    go(link(tenant, "secrets", name));
+    goAfterSave(link(tenant, "secrets", name));
   });
   const errors = refusal instanceof Problem ? refusal.errors : [];
   const errorsOf = (field: string) => errors.filter((e) => e.path.includes(field)).map((e) => e.detail);

@@ -128,6 +128,12 @@ export function rejected(used: string, reason: string): boolean {
   return !!session || used !== token.value;
 }
 
+/** Asks the user to sign in again above the current page, and resolves once the token has been replaced. */
+export async function awaitOtherToken(used: string, reason: string) {
+  expired.value = `Your token was refused: ${reason}.`;
+  while (expired.value && token.value === used) await sleep(200);
+}
+
 /** Resolves when the session has a valid token or has ended. */
 async function renew() {
   let pause = 5000, retryAt = expired.value ? Date.now() + 10_000 : 0;

@@ -4,6 +4,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { path } from "../client/api";
 import { useData } from "../client/live";
 import { go, link } from "../client/route";
+import { mayLeave } from "../client/unsaved";
 import { SearchButton } from "../search/search";
 import { signOut, token, viaEcpctl } from "../session/session";
 import type { TenantList, Whoami } from "../wire";
@@ -110,10 +111,14 @@ function Links({ group, address, onFollow }: { group: Group; address: Address; o
 function TenantChoice({ tenant }: { tenant: string }) {
   const { data } = useData<TenantList>(`${path("tenants")}?limit=1000`);
   if (!data || data.items.length < 2) return null;
+  const choose = (select: HTMLSelectElement) => {
+    go(link(select.value, "overview"));
+    select.value = tenant; // the user may decide to stay
+  };
   return (
     <label class="tenant">
       Tenant
-      <select aria-label="Tenant" value={tenant} onChange={(event) => go(link(event.currentTarget.value, "overview"))}>
+      <select aria-label="Tenant" value={tenant} onChange={(event) => choose(event.currentTarget)}>
         {data.items.map(({ name }) => (
           <option key={name}>{name}</option>
         ))}
@@ -127,7 +132,7 @@ function Account({ user }: { user: Whoami }) {
   return (
     <div class="account">
       {token.value && !viaEcpctl && (
-        <button type="button" onClick={signOut}>
+        <button type="button" onClick={() => mayLeave() && signOut()}>
           <LogOut />
           Sign out {name}
         </button>

@@ -12,7 +12,9 @@ import { needsTerms } from "../secrets/issuers";
 import { useData } from "../client/live";
 import { optionSections } from "./options";
 import { Badge, Button, Command, count, Panel, Trouble, useTitle, word } from "../components/parts";
-import { go, link } from "../client/route";
+import { lostPasswords, type NewPasswords, Passwords } from "./passwords";
+import { goAfterSave, link } from "../client/route";
+import { useUnsaved } from "../client/unsaved";
 import { Effect, sitePath, useSiteWrite } from "./sitewrite";
 import type { FleetList, IssuerList, SecretList, Site } from "../wire";
 
@@ -70,10 +72,12 @@ function SiteForm({ tenant, place, loaded, fleets }: { tenant: string; place: { 
   const expected = loaded && { version: base.value?.version ?? "none", check: base.check };
   const url = ready && !base.conflicts ? sitePath(tenant, fleet, host) : "";
   const { result, error: refusal, override, apply } = useSiteWrite("PATCH", url, patch, expected);
-  const [passwords, setPasswords] = useState<Record<string, string>>(), leave = () => go(link(tenant, "sites", fleet, host));
+  const [passwords, setPasswords] = useState<NewPasswords>(), leave = () => goAfterSave(link(tenant, "sites", fleet, host));
+  useUnsaved(!passwords && (!!message || JSON.stringify(draft) !== JSON.stringify(stored)));
   const probed = useProbedWrite(JSON.stringify([fleet, host, patch]), !!result, async (probe) => {
     const done = await apply(message || undefined, probe);
-    if (done.passwords) setPasswords(done.passwords);
+    const generated = done.passwords ?? (patch.basic_auth_user && lostPasswords(result));
+    if (generated) setPasswords(generated);
     else leave();
     return done.change?.notices;
   });
@@ -148,23 +152,12 @@ function SiteForm({ tenant, place, loaded, fleets }: { tenant: string; place: { 
   );
 }
 
-function Passwords({ passwords, close }: { passwords: Record<string, string>; close: () => void }) {
-  return (
-    <section class="card" aria-label="New passwords">
-      <h2>New passwords</h2>
-      <p role="status">The site is saved. Copy the passwords now: they cannot be shown again.</p>
-      <dl class="properties">{Object.entries(passwords).map(([user, password]) => <div key={user}><dt>{user}</dt><dd><code>{password}</code></dd></div>)}</dl>
-      <div class="actions"><button type="button" class="main" onClick={close}>Done</button></div>
-    </section>
-  );
-}
-
 function Deletion({ tenant, fleet, host }: { tenant: string; fleet: string; host: string }) {
   const { result, error, override, apply } = useSiteWrite("DELETE", sitePath(tenant, fleet, host), {});
   const remove = async () => {
     const done = await apply();
     showFindings(done.change ?? {});
-    go(link(tenant, "sites"));
+    goAfterSave(link(tenant, "sites"));
   };
   return (
     <>
