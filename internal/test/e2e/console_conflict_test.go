@@ -80,6 +80,7 @@ func TestConsoleEditing(t *testing.T) {
 	p.keepDialogOpen()
 	p.keepUnsavedEdits()
 	p.loseResponse()
+	p.editEndpoints()
 }
 
 func (p *editedSite) mergeWithColleague() {
@@ -88,8 +89,9 @@ func (p *editedSite) mergeWithColleague() {
 	p.paste("[name=idle_timeout]", "2h")
 	p.sees("changed object")
 	p.cluster.ecpctl(0, "", "expose", shopHost, "--idle-timeout", "1h", "--allow", "127.0.0.0/8")
-	p.press("Apply")
+	p.pressByKey("Apply")
 	p.shows("[aria-label=Conflict]", `changed this site .* Their change .*127.0.0.0/8.*"1h".* Your change .*"2h"`)
+	p.focusMatches(".apply *")
 	p.accessible()
 	p.fitsPhone()
 	p.picture("console-conflict")
@@ -118,6 +120,7 @@ func (p *editedSite) recreateDeletedSite() {
 	p.press("Continue with mine")
 	p.press("Apply")
 	p.shows("[aria-label='New passwords']", "ann")
+	p.focusIsOn("^New passwords$")
 	p.press("Done")
 	p.sees("127.0.0.0/8")
 	p.responds(http.StatusUnauthorized)

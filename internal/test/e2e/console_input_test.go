@@ -102,6 +102,8 @@ func TestConsoleSessions(t *testing.T) {
 	t.Parallel()
 	p := openAccess(t)
 	p.replaceTokenDuringEdit()
+	p.changeRole()
+	p.useOtherTenant()
 }
 
 func (p *accessPage) replaceTokenDuringEdit() {

@@ -253,7 +253,7 @@ func TestConsole(t *testing.T) {
 	b.accessible()
 	b.picture("console-retry")
 	b.press("Roll out again")
-	b.sees("Revision 6 restores", "3 synced")
+	b.sees("revision 6", "3 synced")
 	b.press("Traffic")
 	b.sees("Requests per second", "p99")
 	b.accessible()

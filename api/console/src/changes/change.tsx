@@ -108,7 +108,7 @@ function ChangeForm({ tenant, fleet, loaded, reload }: {
             Enter Gateway API documents, or Envoy resources with their <code>@type</code>, as YAML or JSON separated by <code>---</code>.
             Everything else in the fleet stays unchanged. Nothing is saved until you click Apply.
           </p>
-          <Editor text={text} mistakes={mistakes} onText={setText} />
+          <Editor label="Documents and resources as YAML" text={text} mistakes={mistakes} onText={setText} />
         </>
       )}
       <Conflict name="this object" base={edited} show={(yaml = "") => yaml} mine={text} discard={setText} />

@@ -55,7 +55,7 @@ export function hasRole(role: "operator" | "admin", tenant: string, fleet?: stri
 /** Returns the fleets of a tenant to which the user is limited, or none if the user sees the whole tenant. */
 export function ownFleets(tenant: string): string[] {
   const fleets = me.value?.grants.filter((g) => !g.tenant || g.tenant === tenant).map((g) => g.fleet ?? "") ?? [];
-  return fleets.includes("") ? [] : fleets;
+  return fleets.includes("") ? [] : [...new Set(fleets)];
 }
 
 /** Reports whether the user may change a fleet, or without one the whole tenant. */

@@ -21,6 +21,9 @@ export function link(...parts: (string | number)[]): string {
 
 export function go(to: string) { location.hash = to; }
 
+/** Opens a page in place of the present one, so that Back does not return to it. */
+export function redirect(to: string) { location.replace(to); }
+
 /** Opens a page without asking about the form that has just been saved. */
 export function goAfterSave(to: string) {
   markSaved();
@@ -32,7 +35,7 @@ export function setParameter(name: string, value: string) {
   if (location.hash !== hash.value) return; // a click has just left the page, and its event is still to come
   const all = new URLSearchParams(parameters.value);
   if (value) all.set(name, value); else all.delete(name);
-  history.replaceState(null, "", (hash.value.split("?")[0] || "#/") + (all.size ? `?${all}` : ""));
+  history.replaceState(history.state, "", (hash.value.split("?")[0] || "#/") + (all.size ? `?${all}` : ""));
   hash.value = location.hash;
 }
 

@@ -1,8 +1,8 @@
 // What has happened in a tenant, newest first, and what happens now.
 import { cause } from "../machines/agent";
-import { path, query } from "../client/api";
+import { ownFleets, path, query } from "../client/api";
 import { summary } from "../components/diff";
-import { Filter } from "../components/form";
+import { ChoiceFilter, Filter } from "../components/form";
 import { events, useData } from "../client/live";
 import { Ago, Command, count, few, Pager, Trouble, usePages, useTitle, withoutOverrides, word } from "../components/parts";
 import { link, parameters, setParameter } from "../client/route";
@@ -12,9 +12,9 @@ import type { Event, History } from "../wire";
 const filterNames = ["fleet", "proxy", "kind", "by", "since", "until"];
 
 /** Returns the exact filters in the page's address that have a value. They are also the flags of ecpctl history. */
-function chosenFilters(): [name: string, value: string][] {
+function chosenFilters(defaultFleet?: string): [name: string, value: string][] {
   return filterNames.flatMap((name) => {
-    const value = parameters.value.get(name);
+    const value = parameters.value.get(name) ?? (name === "fleet" && defaultFleet);
     return value ? [[name, value]] : [];
   });
 }
@@ -27,7 +27,8 @@ function forAPI([name, value]: [string, string]): [string, string] {
 
 export function Events({ tenant }: { tenant: string }) {
   useTitle("Events");
-  const filters = chosenFilters();
+  const own = ownFleets(tenant); // such a user cannot read the events of the whole tenant
+  const filters = chosenFilters(own[0]);
   const pages = usePages(JSON.stringify(filters));
   const url = query(path("tenants", tenant, "history"), { ...Object.fromEntries(filters.map(forAPI)), limit: 200, cursor: pages.cursor });
   // Only the server applies the filters, so a filtered list is read again instead of following the stream.
@@ -43,7 +44,7 @@ export function Events({ tenant }: { tenant: string }) {
     <main>
       <h1>Events</h1>
       <div class="fields">
-        <Filter name="fleet" label="Fleet" />
+        {own.length ? <ChoiceFilter name="fleet" label="Fleet" choices={own.map((name, i) => [i ? name : "", name])} /> : <Filter name="fleet" label="Fleet" />}
         <Filter name="proxy" label="Proxy" />
         <Filter name="kind" label="Kind" hint="revision_created" />
         <Filter name="by" label="User" />

@@ -6,7 +6,7 @@ import type { FieldError } from "../wire";
 
 const lineHeight = 19;
 
-export function Editor({ text, mistakes, onText }: { text: string; mistakes: FieldError[]; onText: (text: string) => void }) {
+export function Editor({ label, text, mistakes, onText }: { label: string; text: string; mistakes: FieldError[]; onText: (text: string) => void }) {
   const field = useRef<HTMLTextAreaElement>(null), gutter = useRef<HTMLDivElement>(null);
   const lines = text.split("\n").length;
   const marked = new Set(mistakes.flatMap((m) => (m.line ? [m.line] : [])));
@@ -26,7 +26,7 @@ export function Editor({ text, mistakes, onText }: { text: string; mistakes: Fie
           </div>
         </div>
         <textarea
-          ref={field} value={text} wrap="off" spellcheck={false} autocapitalize="off" aria-label="Documents and resources as YAML" aria-invalid={mistakes.length > 0}
+          ref={field} value={text} wrap="off" spellcheck={false} autocapitalize="off" aria-label={label} aria-invalid={mistakes.length > 0}
           onInput={(e) => onText(e.currentTarget.value)}
           onScroll={(e) => { gutter.current!.style.transform = `translateY(${-e.currentTarget.scrollTop}px)`; }}
         />

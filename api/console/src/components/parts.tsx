@@ -71,22 +71,14 @@ export function Button({ work, children, kind = "", disabled }: {
 }) {
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState<unknown>();
-  const button = useRef<HTMLButtonElement>(null);
-  const hadFocus = useRef(false);
-  useEffect(() => { // a button loses the focus while it is disabled
-    if (busy) return;
-    if (hadFocus.current && document.activeElement === document.body) button.current?.focus({ preventScroll: true });
-    hadFocus.current = false;
-  }, [busy]);
   const press = async () => {
-    hadFocus.current = document.activeElement === button.current;
     setBusy(true);
     setError(undefined);
     try { await work(); } catch (e) { setError(e); } finally { setBusy(false); }
   };
   return (
     <>
-      <button ref={button} type="button" class={kind} disabled={disabled || busy} aria-busy={busy} onClick={press}>{children}</button>
+      <button type="button" class={kind} disabled={disabled || busy} aria-busy={busy} onClick={press}>{children}</button>
       <Trouble error={error} />
     </>
   );
@@ -153,15 +145,16 @@ export function useTitle(title: string) {
 
 export interface Pages { cursor: string; depth: number; open: (cursor: string) => void; back: () => void }
 
-/** Walks through the pages of a list; another filter begins at the first one. */
+/** Walks through the pages of a list; another filter begins at the first one. The browser's history keeps the place for Back. */
 export function usePages(filter: string): Pages {
-  const [{ of, trail }, set] = useState<{ of: string; trail: string[] }>({ of: filter, trail: [] });
-  const now = of === filter ? trail : [];
-  return {
-    cursor: now.at(-1) ?? "", depth: now.length,
-    open: (cursor) => set({ of: filter, trail: [...now, cursor] }),
-    back: () => set({ of: filter, trail: now.slice(0, -1) }),
+  const [{ of, trail }, set] = useState<{ of?: string; trail: string[] }>({ trail: [] });
+  const key = "pages " + filter;
+  const now: string[] = of === filter ? trail : history.state?.[key] ?? [];
+  const turn = (cursors: string[]) => {
+    history.replaceState({ ...history.state, [key]: cursors }, "");
+    set({ of: filter, trail: cursors });
   };
+  return { cursor: now.at(-1) ?? "", depth: now.length, open: (cursor) => turn([...now, cursor]), back: () => turn(now.slice(0, -1)) };
 }
 
 export function Pager({ pages, next }: { pages: Pages; next?: string }) {

@@ -2,6 +2,7 @@
 import { useState } from "preact/hooks";
 import { mayChange, path } from "../client/api";
 import { endpointsOf } from "./assignment";
+import { isEditable } from "./edit";
 import { GoBack } from "../components/back";
 import { Unhealthy } from "../fleets/backends";
 import { Changes } from "../components/diff";
@@ -33,7 +34,11 @@ export function ServicePage({ tenant, name }: { tenant: string; name: string }) 
   const compare = (a: string, b: string, now?: Endpoints, folded = false) => <Difference base={base} name={name} now={now} from={a} to={b} folded={folded} />;
   return (
     <main>
-      <div class="row"><h1>{name}</h1>{deleted && <Badge state="absent">deleted</Badge>}</div>
+      <div class="row">
+        <h1>{name}</h1>
+        {deleted && <Badge state="absent">deleted</Badge>}
+        {now && isEditable(now) && mayChange(tenant) && <div class="actions"><a class="button main" href={link(tenant, "services", name, "edit")}>Edit endpoints</a></div>}
+      </div>
       {!deleted && <Trouble error={error ?? lost} />}
       {(now || deleted) && (
         <dl class="facts">

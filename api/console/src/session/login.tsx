@@ -2,6 +2,7 @@
 // reach the node, or they have no role.
 import { useEffect, useState } from "preact/hooks";
 import { path, type Problem } from "../client/api";
+import { link } from "../client/route";
 import { Button, Command, useTitle, word } from "../components/parts";
 import { expired, failure, locked, logoutURL, type Settings, signIn, signInBeside, signOut, switchToken, token, viaEcpctl, warning } from "./session";
 import type { Whoami } from "../wire";
@@ -81,6 +82,21 @@ export function NoAccount({ error }: { error: Problem }) {
         </p>
       ) : <p class="hint">This page retries automatically.</p>}
       {token.value && !viaEcpctl && <button type="button" onClick={signOut}>Sign out</button>}
+    </main>
+  );
+}
+
+/** The address may be left from the tab's previous user, or be somebody else's link. */
+export function OtherTenant({ user, tenant, home }: { user: Whoami; tenant: string; home: string }) {
+  useTitle("No role");
+  return (
+    <main class="login no-role">
+      <h1>You have no role in tenant {tenant}</h1>
+      <p>You are signed in as <b>{user.name || user.subject}</b>, and this address belongs to another tenant.</p>
+      <div class="actions">
+        <a class="button main" href={link(home, "overview")}>Open tenant {home}</a>
+        {!viaEcpctl && <button type="button" onClick={signOut}>Sign out</button>}
+      </div>
     </main>
   );
 }

@@ -1,4 +1,4 @@
-// Where the keyboard focus goes when the address changes. A browser does that itself only when it loads a document.
+// Where the keyboard focus goes when the address changes, or its element does. A browser leaves it on the body.
 import { useLayoutEffect } from "preact/hooks";
 
 /** Focuses the page's heading, which a screen reader then reads. The next Tab continues from there. */
@@ -27,6 +27,68 @@ export function useFocusOnNavigation() {
     return () => {
       removeEventListener("hashchange", onNavigation);
       observer.disconnect();
+    };
+  }, []);
+}
+
+function canTakeFocus(element: HTMLElement): boolean {
+  return element.isConnected && !element.matches(":disabled");
+}
+
+/** Focuses an element that is no control, only until the focus moves on. */
+function focusContainer(container: HTMLElement) {
+  if (!container.hasAttribute("tabindex")) {
+    container.tabIndex = -1;
+    container.addEventListener("blur", () => container.removeAttribute("tabindex"), { once: true });
+  }
+  container.focus({ preventScroll: true });
+}
+
+/**
+ * Keeps the user's place when the focused control is disabled or removed: the closest remaining element around it
+ * stands in, or else the heading. A control that is enabled again gets the focus back.
+ */
+export function useFocusRecovery() {
+  useLayoutEffect(() => {
+    /** The element that had the focus last, followed by its ancestors. */
+    let place: HTMLElement[] = [];
+    let standIn: HTMLElement | null = null;
+    let timer = 0;
+    const recover = () => {
+      const [control, ...around] = place;
+      const active = document.activeElement;
+      const isLost = active === document.body || active === standIn || active?.matches(":disabled");
+      if (!control || !isLost) return;
+      if (canTakeFocus(control)) {
+        control.focus({ preventScroll: true });
+        return;
+      }
+      const kept = place;
+      standIn = around.find((element) => element.isConnected && !element.matches("main, body, html")) ?? null;
+      if (standIn) focusContainer(standIn);
+      else standIn = focusHeading();
+      place = kept; // focusing the stand-in has replaced it
+    };
+    const onFocus = (event: Event) => {
+      place = event.composedPath().filter((target) => target instanceof HTMLElement);
+      if (event.target !== standIn) standIn = null;
+    };
+    // A click on text takes the focus away on purpose.
+    const onPointerDown = () => {
+      place = [];
+    };
+    // The timer lets a page that moves the focus itself go first.
+    const observer = new MutationObserver(() => {
+      clearTimeout(timer);
+      timer = setTimeout(recover);
+    });
+    observer.observe(document.body, { childList: true, subtree: true, attributeFilter: ["disabled"] });
+    addEventListener("focusin", onFocus);
+    addEventListener("pointerdown", onPointerDown);
+    return () => {
+      observer.disconnect();
+      removeEventListener("focusin", onFocus);
+      removeEventListener("pointerdown", onPointerDown);
     };
   }, []);
 }

@@ -34,6 +34,7 @@ import { ProxyPage } from "../proxies/proxy";
 import { Reports } from "../reports/reports";
 import { Expiries } from "../secrets/expiries";
 import { SecretPage, Secrets } from "../secrets/secrets";
+import { EditService } from "../services/edit";
 import { ServicePage } from "../services/service";
 import { Services } from "../services/services";
 import { SourcePage, Sources } from "../services/sources";
@@ -80,7 +81,7 @@ export const groups: Group[] = [
     pages: [
       sites,
       { id: "requests", label: "Requests", icon: ArrowLeftRight, view: Requests },
-      { id: "services", label: "Services", icon: Boxes, view: Services, detail: ServicePage },
+      { id: "services", label: "Services", icon: Boxes, view: Services, detail: ServiceView },
       { id: "sources", label: "Sources", icon: Radar, view: Sources, detail: SourcePage },
     ],
   },
@@ -137,6 +138,11 @@ function SitesView({ tenant, page, name: fleet, part: host, action }: Address) {
 function FleetView({ tenant, name, part }: Address) {
   if (part === "change") return <ChangePage key={String(parameters.value)} tenant={tenant} fleet={name} />;
   return <FleetPage tenant={tenant} name={name} tab={part} />;
+}
+
+function ServiceView({ tenant, name, part }: Address) {
+  const View = part === "edit" ? EditService : ServicePage;
+  return <View tenant={tenant} name={name} />;
 }
 
 function ProxyView({ tenant, name }: Address) {

@@ -1,0 +1,103 @@
+// The page that edits the endpoints of a service.
+import { useState } from "preact/hooks";
+import { Conflict, useBase } from "../changes/conflict";
+import { ifKept } from "../changes/origins";
+import { get, path, query, send } from "../client/api";
+import { useData } from "../client/live";
+import { goAfterSave, link } from "../client/route";
+import { useUnsaved } from "../client/unsaved";
+import { Remarks, TextDiff } from "../components/diff";
+import { Editor } from "../components/editor";
+import { useProbedWrite } from "../components/findings";
+import { useDryRun, useSubmit } from "../components/form";
+import { Command, Trouble, useTitle, word } from "../components/parts";
+import { toYAML } from "../components/yaml";
+import type { Endpoints, EndpointsWritten } from "../wire";
+
+interface Stored {
+  version: string;
+  yaml: string;
+}
+
+/** The API returns discovered endpoints together with manual ones, so saving them would freeze them. */
+export function isEditable({ parts }: Endpoints): boolean {
+  return !parts?.some((part) => part.source);
+}
+
+async function readStored(url: string): Promise<Stored> {
+  const { version, resource } = await get<Endpoints>(url);
+  return { version, yaml: toYAML(resource) };
+}
+
+export function EditService({ tenant, name }: { tenant: string; name: string }) {
+  useTitle(`Edit ${name}`);
+  const url = path("tenants", tenant, "endpoints", name);
+  const page = link(tenant, "services", name);
+  const { data, error } = useData(url, { once: true, read: readStored });
+  return (
+    <main>
+      <h1>
+        Edit <a href={page}>{name}</a>
+      </h1>
+      <Trouble error={error} />
+      {data && <EndpointsForm url={url} loaded={data} page={page} />}
+      <Command text={`ecpctl endpoints put ${word(name)} HOST:PORT`} />
+    </main>
+  );
+}
+
+function EndpointsForm({ url, loaded, page }: { url: string; loaded: Stored; page: string }) {
+  const base = useBase(loaded, () => ifKept(readStored(url)));
+  const [text, setText] = useState(loaded.yaml);
+  const before = base.value?.yaml ?? "";
+  const version = base.value?.version ?? "none";
+  useUnsaved(text !== before);
+
+  async function write(options: { dry_run?: boolean; probe?: string }) {
+    try {
+      return await send<EndpointsWritten>("PUT", query(url, { ...options, expect_version: version }), text);
+    } catch (refusal) {
+      await base.check();
+      throw refusal;
+    }
+  }
+  const request = text !== before && !base.conflicts ? `${version} ${text}` : "";
+  const { result, error: refusal } = useDryRun(request, () => write({ dry_run: true }));
+  const probed = useProbedWrite(request, !!result, async (probe) => {
+    const { notices } = await write({ probe });
+    goAfterSave(page);
+    return notices;
+  });
+  const { busy, error, onSubmit } = useSubmit(probed.apply, base.value);
+  return (
+    <form class="form" onSubmit={onSubmit}>
+      <p class="hint">
+        Endpoints have no rollout: every proxy that uses this service gets them immediately. Before saving, one proxy
+        probes the new addresses.
+      </p>
+      <Editor label="Endpoints as YAML" text={text} mistakes={[]} onText={setText} />
+      <Conflict
+        name="these endpoints"
+        base={base}
+        show={(stored) => stored?.yaml ?? ""}
+        mine={text}
+        discard={(theirs) => setText(theirs.yaml)}
+      />
+      <Trouble error={refusal} />
+      {result && (
+        <section class="card" aria-label="Preview">
+          <h2>Preview</h2>
+          {result.unchanged ? <p>No differences.</p> : <TextDiff before={before} after={text} same="No differences." />}
+          <Remarks warnings={result.warnings} notices={result.notices} />
+        </section>
+      )}
+      <Trouble error={error} />
+      {probed.question}
+      <div class="actions">
+        <button type="submit" class="main" disabled={busy || !result || result.unchanged}>
+          Apply
+        </button>
+      </div>
+    </form>
+  );
+}
