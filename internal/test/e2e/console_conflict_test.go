@@ -81,6 +81,7 @@ func TestConsoleEditing(t *testing.T) {
 	p.keepUnsavedEdits()
 	p.loseResponse()
 	p.editEndpoints()
+	p.correctRejectedSite()
 }
 
 func (p *editedSite) mergeWithColleague() {

@@ -97,6 +97,27 @@ func (p *editedSite) loseResponse() {
 	}
 }
 
+// correctRejectedSite adds a site on a port that another program has taken.
+func (p *editedSite) correctRejectedSite() {
+	testkit.Until(p.t, "the fleet has a stable revision to return to", func() bool {
+		var fleet struct{ Revision, Stable int }
+		return get(p.cluster.urls[0]+"/api/v1/tenants/default/fleets/edge", &fleet) == nil && fleet.Stable == fleet.Revision
+	})
+	p.goTo("new-site")
+	p.paste("[name=host]", fmt.Sprint(":", startUpstream(p.t, "another program")))
+	p.paste("[name=targets]", p.backend)
+	p.press("Apply")
+	p.sees("Your change to fleet edge was rolled back", "Envoy rejected it", "Address already in use")
+	p.accessible()
+	p.picture("console-rejected-site")
+	p.press("Edit my input")
+	p.hasValue("[name=targets]", p.backend)
+	p.paste("[name=host]", fmt.Sprint(":", freePorts(p.t, 1)[0]))
+	p.press("Apply")
+	p.shows(".readiness", "^live$")
+	p.lacks("was rolled back")
+}
+
 // TestConsoleSessions follows one tab through an expired token and other users.
 func TestConsoleSessions(t *testing.T) {
 	t.Parallel()

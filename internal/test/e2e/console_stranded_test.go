@@ -19,7 +19,8 @@ func (b *browser) pressByKey(text string) {
 }
 
 func (p *editedSite) editEndpoints() {
-	const assignment = `{cluster_name: web, endpoints: [{lb_endpoints: [{endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: %d}}}}]}]}`
+	const assignment = `{"@type": type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment, cluster_name: web,
+  endpoints: [{lb_endpoints: [{endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: %d}}}}]}]}`
 	p.cluster.ecpctl(0, "", "endpoints", "put", "web", p.backend)
 	p.cluster.ecpctl(0, "", "expose", shopHost, "web", "--without", "basic-auth")
 	p.responds(http.StatusOK)

@@ -11,6 +11,7 @@ import { clusterExample, routeExample } from "./examples";
 import { isProbeRefusal, useProbedWrite } from "../components/findings";
 import { draftOrigins, ifKept } from "./origins";
 import { ChangeSummary, Reach } from "./summary";
+import { useFollowedWrite } from "./undone";
 import { Button, Command, Trouble, useTitle, word } from "../components/parts";
 import { goAfterSave, link, parameters } from "../client/route";
 import { useUnsaved } from "../client/unsaved";
@@ -50,13 +51,14 @@ export function ChangePage({ tenant, fleet }: { tenant: string; fleet: string })
 function ChangeForm({ tenant, fleet, loaded, reload }: {
   tenant: string; fleet: string; loaded?: string; reload?: () => Promise<string | undefined>;
 }) {
-  const edited = useBase(loaded, reload);
+  const { restored, follow } = useFollowedWrite<{ base?: string; text: string; message: string }>(tenant);
+  const edited = useBase(restored ? restored.base : loaded, reload);
   const base = path("tenants", tenant, "fleets", fleet);
   const remove = reference(parameters.value.get("remove"));
   const add = parameters.value.has("add"), retranslate = parameters.value.has("retranslate");
   const initial = edited.value ?? (add ? routeExample(parameters.value.get("gateway") ?? undefined) : "");
-  const [text, setText] = useState(initial);
-  const [message, setMessage] = useState("");
+  const [text, setText] = useState(restored?.text ?? initial);
+  const [message, setMessage] = useState(restored?.message ?? "");
   useUnsaved(text !== initial || !!message);
   const [strategy, setStrategy] = useState("");
   const [force, setForce] = useState(false);
@@ -94,6 +96,7 @@ function ChangeForm({ tenant, fleet, loaded, reload }: {
       if (!isProbeRefusal(e)) setRound(round + 1); // somebody else may have changed the fleet
       throw e;
     });
+    follow(fleet, done, { base: edited.value, text, message });
     goAfterSave(link(tenant, "fleets", fleet));
     return done.notices;
   });

@@ -9,6 +9,9 @@ addEventListener("hashchange", () => {
   else history.pushState(null, "", hash.value);
 });
 
+/** The present address, as go takes it. */
+export const address = computed(() => hash.value);
+
 /** The decoded parts of the present address. */
 export const route = computed(() => hash.value.replace(/^#\/?|\?.*$/g, "").split("/").map(decode));
 

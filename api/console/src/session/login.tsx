@@ -58,7 +58,7 @@ export function Expired() {
     <section class="expired" aria-label="Session">
       <p role="alert"><b>{failure.value || expired.value}</b> This page and your unsaved changes are kept.</p>
       {issuer && <Button kind="main" work={() => signInBeside(issuer)}>Sign in again</Button>}
-      <TokenForm only={false} />
+      <TokenForm only={!issuer} />
     </section>
   );
 }

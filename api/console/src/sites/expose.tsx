@@ -3,9 +3,10 @@ import { useState } from "preact/hooks";
 import { mayChange, path, Problem } from "../client/api";
 import { Conflict, useBase } from "../changes/conflict";
 import { getIfKept } from "../changes/origins";
+import { useFollowedWrite } from "../changes/undone";
 import { siteControls } from "./controls";
 import { allChanges } from "../components/diff";
-import { describeDraft, draftOf, hasBackend, isPortOnly, mergeDraft, patchOf } from "./draft";
+import { describeDraft, draftOf, hasBackend, isPortOnly, mergeDraft, patchOf, type Draft } from "./draft";
 import { showFindings, useProbedWrite } from "../components/findings";
 import { Field, useDraft, useSubmit } from "../components/form";
 import { needsTerms } from "../secrets/issuers";
@@ -58,9 +59,11 @@ function settingsOf(site?: Site): Settings | undefined {
 
 /** fleets are the choices for a new site, and loaded has the settings of an existing one. */
 function SiteForm({ tenant, place, loaded, fleets }: { tenant: string; place: { host: string; fleet: string }; loaded?: Settings; fleets?: string[] }) {
-  const base = useBase(loaded, () => getIfKept<Site>(sitePath(tenant, place.fleet, place.host)).then(settingsOf));
+  const { restored, follow } = useFollowedWrite<{ base?: Settings; draft: Draft; message: string }>(tenant);
+  const base = useBase(restored ? restored.base : loaded, () => getIfKept<Site>(sitePath(tenant, place.fleet, place.host)).then(settingsOf));
   const draftFor = (site?: Settings) => draftOf(place.host, place.fleet, site?.spec);
-  const stored = draftFor(base.value), form = useDraft(stored), { draft } = form, [message, setMessage] = useState("");
+  const stored = draftFor(base.value), form = useDraft(restored?.draft ?? stored), { draft } = form;
+  const [message, setMessage] = useState(restored?.message ?? "");
   const host = draft.host.trim().toLowerCase(), fleet = draft.fleet.trim(), patch = patchOf(draft, stored, !base.value);
   const mode = isPortOnly(draft) ? "none" : draft["tls.mode"];
   const { data: issuers } = useData<IssuerList>(mode === "auto" ? path("tenants", tenant, "issuers") : "", { once: true });
@@ -76,6 +79,7 @@ function SiteForm({ tenant, place, loaded, fleets }: { tenant: string; place: { 
   useUnsaved(!passwords && (!!message || JSON.stringify(draft) !== JSON.stringify(stored)));
   const probed = useProbedWrite(JSON.stringify([fleet, host, patch]), !!result, async (probe) => {
     const done = await apply(message || undefined, probe);
+    follow(fleet, done.change, { base: base.value, draft, message });
     const generated = done.passwords ?? (patch.basic_auth_user && lostPasswords(result));
     if (generated) setPasswords(generated);
     else leave();
