@@ -158,6 +158,17 @@ func TestConsoleSearch(t *testing.T) {
 	b.sees("cart-6")
 	b.lacks("odd/")
 
+	for i := range 6 {
+		c.ecpctl(0, "", "expose", fmt.Sprintf("app-%d.example.com", i), "10.9.9.9:80", "--no-tls", "--fleet", "edge")
+	}
+	b.searchFor(kb.ModifierCtrl, "10.9.9.9")
+	b.shows("dialog [role=status]", "^More than 5 results")
+	b.press("Show all matches")
+	b.shows(".filters", "6 sites")
+	b.picture("console-sites-of-backend")
+	b.press("Show all sites")
+	b.shows(".filters", "7 sites")
+
 	t.Log("A list that fails is named, and hides no other results. Escape returns the focus.")
 	b.does("break the list of services", `{
 		const real = window.fetch;

@@ -233,6 +233,8 @@ func TestConsole(t *testing.T) {
 	b.sees("revision 2", "3 synced", "Healthy", c.nodes[leader].ID+" is not included: it did not respond")
 	b.press("Sites")
 	b.sees("* (any host)", c.nodes[leader].ID+" is not included")
+	b.press("Cluster")
+	b.shows("tbody", "unhealthy.*? unknown ") // its lag
 	b.press("Fleets")
 	b.press("edge")
 	c.start()

@@ -9,7 +9,7 @@ import type { Cluster, Node } from "../wire";
 export function ClusterPage() {
   useTitle("Cluster");
   const { data: c, error } = useData<Cluster>(path("cluster"), { busy: () => true });
-  const { data: archive } = useData<{ alarms: string[] }>(path("cluster", "archive"));
+  const { data: archive } = useData<{ alarms: string[] }>(path("cluster", "archive"), { every: 5000 }); // a recovery is no event
   if (!c) return <main><h1>Cluster</h1><Trouble error={error} /></main>;
   const withRegions = c.nodes.some((n) => n.region);
   return (
@@ -52,7 +52,7 @@ function NodeRow({ node: n, index, withRegion }: { node: Node; index: number; wi
       <td>{n.address}</td>
       {withRegion && <td>{n.region || "–"}</td>}
       <td>{n.zone || "–"}</td>
-      <td>{count(Math.max(0, index - n.applied), "entry", "entries")}</td>
+      <td>{n.applied ? count(Math.max(0, index - n.applied), "entry", "entries") : "unknown"}</td>
       <td>{n.state_agreed_at ? <Ago at={n.state_agreed_at} /> : "not compared"}</td>
       <td>{n.build}</td>
       <td>{n.certificate_expiry ? formatDate(n.certificate_expiry) : "–"}</td>

@@ -20,6 +20,8 @@ export interface Section {
   /** The page whose icon the results have. */
   page?: string;
   results: Result[];
+  /** There are more matches, and the last result is the link to them. */
+  truncated?: boolean;
   /** The list could not be read, so there may be matches although `results` is empty. */
   failed?: boolean;
 }
@@ -43,10 +45,8 @@ export function lookUp(tenant: string, text: string, signal: AbortSignal): Promi
     try {
       const { items, next } = await get<List<Item>>(url, signal);
       const results = items.map(describe);
-      if (next && parameter === "search") {
-        results.push({ name: "Show all matches", href: query(link(tenant, page), { search: text }) });
-      }
-      return { label, page, results };
+      if (next) results.push({ name: "Show all matches", href: query(link(tenant, page), { [parameter]: text }) });
+      return { label, page, results, truncated: !!next };
     } catch {
       return { label, results: [], failed: true };
     }
@@ -93,7 +93,7 @@ export function lookUp(tenant: string, text: string, signal: AbortSignal): Promi
       label: "Backends",
       list: "sites",
       parameter: "backend",
-      page: "services",
+      page: "sites",
       describe: (site) => ({
         name: matchingBackend(site, text),
         detail: `backend of ${siteName(site.host)}, fleet ${site.fleet}`,

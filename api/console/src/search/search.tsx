@@ -164,8 +164,9 @@ function optionID(index: number): string {
 
 function summarize(sections?: Section[]): string {
   if (!sections) return "Searching…";
-  const total = sections.flatMap((section) => section.results).length;
-  const found = total ? `${count(total, "result")}.` : "No results.";
+  const links = sections.filter((section) => section.truncated).length;
+  const total = sections.flatMap((section) => section.results).length - links;
+  const found = total ? `${links ? "More than " : ""}${count(total, "result")}.` : "No results.";
   const failed = sections.filter((section) => section.failed).map((section) => section.label);
   return failed.length ? `${found} These lists could not be searched: ${failed.join("; ")}.` : found;
 }

@@ -31,7 +31,7 @@ export function MaintenanceDialog({ tenant, fleet, host, version, action, close 
   return (
     <Panel title={`${starts ? "Start" : "End"} the maintenance of ${host}?`} dismiss="Cancel" close={close}>
       <form class="form" onSubmit={onSubmit}>
-        <p>{starts ? "Visitors get this page with the status 503, until you end the maintenance. The site keeps its settings." : "The site serves its visitors again."}</p>
+        <p>{starts ? "Visitors get this page with the status 503, until you end the maintenance. A login or an allow list still applies first, and the site keeps its settings." : "The site serves its visitors again."}</p>
         {starts && (
           <Field label={label}>
             {(control) => (

@@ -17,7 +17,7 @@ export function optionSections(controls: Controls, draft: Draft, stored: Draft) 
       {fold("Traffic", "limits, health check, split", () => traffic(controls, draft, stored))}
       {fold("Listener", "aliases, ports, logs, trusted proxies", () => listener(controls, draft))}
       {fold("Maintenance", "a page in place of the site", () => (
-        file("maintenance", "Maintenance page", "While there is a page, visitors get it with the status 503. Empty it to end the maintenance.")
+        file("maintenance", "Maintenance page", "While there is a page, visitors who pass any login or allow list get it with the status 503. Empty it to end the maintenance.")
       ))}
     </div>
   );

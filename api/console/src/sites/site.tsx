@@ -64,7 +64,7 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
       {inMaintenance && (
         <section class="card note" aria-label="Maintenance">
           <div class="row">
-            <p><b>This site is in maintenance.</b> Visitors get its maintenance page, with the status 503.</p>
+            <p><b>This site is in maintenance.</b> Visitors get its maintenance page, with the status 503, once they have passed any login or allow list.</p>
             {editable && <div class="actions"><button type="button" class="main" onClick={() => setDialog("end")}>End maintenance</button></div>}
           </div>
         </section>

@@ -3,7 +3,7 @@ import { useRef } from "preact/hooks";
 import { hasRole, path, query } from "../client/api";
 import { figure, MissingNodes, severity, useLive } from "../components/health";
 import { Badge, Command, count, few, Pager, Trouble, usePages, useTitle } from "../components/parts";
-import { link } from "../client/route";
+import { link, parameters } from "../client/route";
 import { searched, SearchField } from "../components/search";
 import { Backends, Certificate, chosenWindow, duration, Gaps, percent, Protection, SiteHealth, siteName, WindowChoice } from "./siteparts";
 import { chosenOrder, SiteHeading } from "./siteorder";
@@ -16,8 +16,9 @@ const pageSize = 50;
 
 export function Sites({ tenant }: { tenant: string }) {
   useTitle("Sites");
-  const search = searched(), window = chosenWindow(), order = chosenOrder(), pages = usePages([search, window, order].join("\n"));
-  const { data: latest, error } = useLive<SiteList>(query(path("tenants", tenant, "sites"), { search, window, order, limit: pageSize, cursor: pages.cursor }));
+  const search = searched(), window = chosenWindow(), order = chosenOrder();
+  const backend = parameters.value.get("backend") ?? "", pages = usePages([search, backend, window, order].join("\n"));
+  const { data: latest, error } = useLive<SiteList>(query(path("tenants", tenant, "sites"), { search, backend, window, order, limit: pageSize, cursor: pages.cursor }));
   // The table stays while another order loads, so that the heading keeps the focus.
   const previous = useRef({ search, tenant, data: latest });
   const isReloading = !latest && !error && previous.current.search === search && previous.current.tenant === tenant;
@@ -29,7 +30,7 @@ export function Sites({ tenant }: { tenant: string }) {
   const troubledStreams = streams.data?.items.filter((r) => severity(r.traffic.health)).length ?? 0;
   const failing = [...sites, ...streams.data?.items ?? []].some((s) => s.traffic.health === "failing");
   const isEmpty = data?.total === 0 && !streams.data?.total;
-  const isNew = isEmpty && !search;
+  const isNew = isEmpty && !search && !backend;
   return (
     <main>
       <div class="row">
@@ -44,6 +45,7 @@ export function Sites({ tenant }: { tenant: string }) {
           {data && data.total > 0 && <Summary list={data} />}
         </div>
       )}
+      {backend && <p>Only sites with a backend that matches <b>{backend}</b> are listed. <a href={link(tenant, "sites")}>Show all sites</a></p>}
       {troubledStreams > 0 && sites.length > 0 && (
         <p><Badge state="degraded">{count(troubledStreams, "TCP, TLS or UDP route has", "TCP, TLS or UDP routes have")} problems</Badge>, listed below the sites.</p>
       )}
