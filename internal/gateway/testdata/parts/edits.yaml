@@ -746,6 +746,145 @@ spec:
   targetRefs: [{group: gateway.networking.k8s.io, kind: ListenerSet, name: site-a, sectionName: https}]
   tcpKeepalive: {probes: 5}
 
+# edit: UDP on the HTTPS port
+kind: ListenerSet
+metadata: {name: quic}
+spec:
+  parentRef: {name: edge}
+  listeners:
+  - {name: udp, protocol: UDP, port: 443}
+---
+kind: UDPRoute
+metadata: {name: quic}
+spec:
+  parentRefs: [{kind: ListenerSet, name: quic}]
+  rules: [{backendRefs: [{name: quic, port: 443}]}]
+
+# edit: a login for the route for all hosts
+kind: SecurityPolicy
+metadata: {name: all}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: all}]
+  basicAuth: {users: {name: users}}
+
+# edit: a login for one path
+kind: HTTPRoute
+metadata: {name: admin-site-a}
+spec:
+  parentRefs: [{kind: ListenerSet, name: site-a}]
+  hostnames: ["site-a.example.test"]
+  rules: [{matches: [{path: {value: /admin}}], backendRefs: [{name: web, port: 80}]}]
+---
+kind: SecurityPolicy
+metadata: {name: admin-site-a}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: admin-site-a}]
+  basicAuth: {users: {name: users}}
+
+# edit: a site below a wildcard of the Gateway
+kind: Gateway
+metadata: {name: edge}
+spec:
+  gatewayClassName: any
+  allowedListeners: {namespaces: {from: All}}
+  listeners:
+  - {name: http, protocol: HTTP, port: 80, hostname: inside.test}
+  - {name: https, protocol: HTTPS, port: 443, hostname: "*.site-a.example.test", tls: {certificateRefs: [{name: wild}]}}
+---
+kind: ListenerSet
+metadata: {name: below-site-a}
+spec:
+  parentRef: {name: edge}
+  listeners:
+  - {name: https, protocol: HTTPS, port: 443, hostname: "below.site-a.example.test", tls: {certificateRefs: [{name: site-a}]}}
+
+# edit: an invalid listener with a login, beside a site for a port (whole)
+kind: ListenerSet
+metadata: {name: site-a}
+spec:
+  parentRef: {name: edge}
+  listeners:
+  - name: http
+    protocol: HTTP
+    port: 8081
+    hostname: site-a.example.test
+    allowedRoutes: {namespaces: {from: Selector, selector: {matchExpressions: [{key: a, operator: Unknown}]}}}
+---
+kind: Gateway
+metadata: {name: edge}
+spec:
+  gatewayClassName: any
+  allowedListeners: {namespaces: {from: All}}
+  listeners:
+  - {name: http, protocol: HTTP, port: 80}
+  - {name: inside, protocol: HTTP, port: 8081, hostname: inside.test}
+---
+kind: ListenerSet
+metadata: {name: port, labels: {ecp.internal/expose: port_8081}}
+spec:
+  parentRef: {name: edge}
+  listeners:
+  - {name: http, protocol: HTTP, port: 8081}
+
+# edit: TLS to the server for the Gateway (whole)
+kind: Service
+metadata: {name: auth, annotations: {ecp.internal/addresses: "10.0.0.1:80"}}
+---
+kind: SecurityPolicy
+metadata: {name: edge}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: edge}]
+  extAuth: {http: {backendRefs: [{name: auth, port: 80}]}}
+---
+kind: BackendTLSPolicy
+metadata: {name: auth}
+spec:
+  targetRefs: [{group: "", kind: Service, name: auth}]
+  validation: {hostname: auth.test, wellKnownCACertificates: System}
+
+# edit: two ports of one Service in one site (whole)
+kind: HTTPRoute
+metadata: {name: old-site-b, creationTimestamp: "2020-01-01T00:00:00Z"}
+spec:
+  parentRefs: [{kind: ListenerSet, name: site-b}]
+  rules: [{matches: [{path: {value: /old}}], backendRefs: [{name: web, port: 80}]}]
+---
+kind: HTTPRoute
+metadata: {name: site-a}
+spec:
+  parentRefs: [{kind: ListenerSet, name: site-a}]
+  rules: [{backendRefs: [{name: web, port: 80}, {name: web, port: 81}]}]
+
+# edit: a route in the root without its parent (whole)
+kind: HTTPRoute
+metadata: {name: own}
+spec:
+  parentRefs: [{name: edge}, {kind: ListenerSet, name: lost}]
+  hostnames: ["own.test"]
+  rules: [{backendRefs: [{name: web, port: 80}]}]
+---
+kind: ListenerSet
+metadata: {name: streams}
+spec:
+  parentRef: {name: edge}
+  listeners:
+  - {name: tcp, protocol: TCP, port: 5432}
+
+# edit: two sites on a port that the Gateway lacks
+kind: ListenerSet
+metadata: {name: other-site-a}
+spec:
+  parentRef: {name: edge}
+  listeners:
+  - {name: http, protocol: HTTP, port: 8082, hostname: site-a.other.test}
+---
+kind: ListenerSet
+metadata: {name: other-site-b}
+spec:
+  parentRef: {name: edge}
+  listeners:
+  - {name: http, protocol: HTTP, port: 8082, hostname: site-b.other.test}
+
 # edit: an Ingress (whole)
 kind: Ingress
 metadata: {name: site-a}
