@@ -50,6 +50,12 @@ func (l *layout) homeOf(id string) int {
 	return inRoot
 }
 
+func (l *layout) shares(id string) bool {
+	i, exists := l.positions[id]
+	_, isShared := slices.BinarySearch(l.shared, i)
+	return exists && isShared
+}
+
 // pick returns the documents at some indexes.
 func pick(all []*document.Document, lists ...[]int) (docs []*document.Document) {
 	for _, i := range slices.Concat(lists...) {
@@ -241,7 +247,7 @@ func (g *grouping) join(i, j int) {
 func (g *grouping) joinTargets() {
 	for i, x := range g.links {
 		if g.isShared[i] {
-			g.join(i, g.rootIndex()) // for the hostnames and ports of a Gateway
+			g.join(i, g.rootIndex()) // for the hostnames of a Gateway's listeners
 			continue
 		}
 		for _, j := range g.targets[i] {
@@ -388,7 +394,7 @@ func (g *grouping) isWorthwhile() bool {
 
 func (g *grouping) bytesOf(indexes []int) (size int) {
 	for _, i := range indexes {
-		size += len(g.in.Documents[i].JSON)
+		size += g.links[i].size
 	}
 	return size
 }

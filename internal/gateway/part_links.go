@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"math/bits"
 	"reflect"
 	"slices"
 
@@ -17,6 +18,8 @@ import (
 // links are the ways in which one document can concern others. They depend only on that document.
 type links struct {
 	id, kind string
+	// size is that of the document, rounded up so that most edits keep it.
+	size int
 	// references has the IDs of the documents that it names, which need not exist.
 	references []string
 	// selectors are those of a policy.
@@ -44,7 +47,7 @@ type listenerLink struct {
 }
 
 func linksOf(doc *document.Document) *links {
-	x := &links{id: doc.ID, kind: kindOf(doc.ID)}
+	x := &links{id: doc.ID, kind: kindOf(doc.ID), size: 1 << bits.Len(uint(len(doc.JSON)))}
 	from := referrer{x.kind, doc.Object.GetNamespace()}
 	isConverted := doc.Object.GetLabels()[kinds.LabelConverted] != ""
 	x.isForIngresses = x.kind == kinds.Ingress || isConverted || doc.Object.GetAnnotations()[kinds.AnnotationIngressSource] != ""
