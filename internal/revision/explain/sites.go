@@ -124,6 +124,8 @@ func SitesAfter(ctx context.Context, fleet Fleet, earlier *fsm.Revision, known *
 		list.Bytes += site.bytes
 	}
 	list.Sites = append(list.Sites, changed...)
+	// The sites' own shares omit their chains and tables, which the earlier average includes.
+	list.Bytes = max(list.Bytes, known.Bytes*len(list.Sites)/max(1, len(known.Sites)))
 	if list.Truncated || list.Bytes > maxDecodedBytes {
 		return Sites(ctx, fleet)
 	}

@@ -124,6 +124,9 @@ func checkFocus(t *testing.T, before, after *fsm.Revision) {
 	must(t, err)
 	got, err := explain.SitesAfter(t.Context(), fleetOf(after), before, known)
 	must(t, err)
+	if ratio := float64(got.Bytes) / float64(want.Bytes); ratio < 0.8 || ratio > 1.25 {
+		t.Errorf("SitesAfter estimates %d bytes, and Sites %d", got.Bytes, want.Bytes)
+	}
 	got.Bytes = want.Bytes
 	same("SitesAfter", got, want)
 
@@ -195,5 +198,29 @@ func TestUsualWritesOmitOtherSites(t *testing.T) {
 			t.Errorf("%s: %q are read", step, slices.Sorted(maps.Keys(read)))
 		}
 		checkFocus(t, before, after)
+	}
+}
+
+// Sites that have a backend only as their standby must not use up the search for its peers.
+func TestFocusFindsPeersBehindStandbys(t *testing.T) {
+	in := gateway.Input{Features: []string{wire.FeatureDiscoveredManagers, wire.FeaturePolicies, wire.FeatureRequests}}
+	f := newFleet().with(t, bystanders()...)
+	for i := range maxPeers {
+		name := fmt.Sprint("a", i)
+		f = f.with(t,
+			object("HTTPRoute", name, "parentRefs: [{name: expose}], hostnames: ["+name+".test], "+
+				"rules: [{backendRefs: [{name: canary, port: 80}, {name: web, port: 80, weight: 0}]}]"),
+			fmt.Sprintf(`{"apiVersion": "gateway.envoyproxy.io/v1alpha1", "kind": "BackendTrafficPolicy",
+				"metadata": {"name": %[1]q, "annotations": {"ecp.internal/settings": "{\"standby\": true}"}},
+				"spec": {"targetRefs": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": %[1]q}]}}`, name))
+	}
+	f = f.with(t, "y.test service: web"+plain, "z.test service: web"+plain)
+	before := f.revision(t, in)
+	after := f.with(t, "z.test service: other").revision(t, in)
+	if revision.FocusOn(before, after) == nil {
+		t.Fatal("the change has no focus")
+	}
+	if changes := Compare(before, after).Changes; len(changes) != 1 || len(changes[0].Peers) != 1 {
+		t.Errorf("the changes are %+v, want one with the peer y.test", changes)
 	}
 }

@@ -1,6 +1,7 @@
 package impact
 
 import (
+	"math"
 	"slices"
 
 	"github.com/org/envoy-control-plane/internal/envoy/encoded"
@@ -43,7 +44,7 @@ func (c *comparison) addPeers() {
 	if len(wanted) == 0 {
 		return
 	}
-	peers := c.withUsersOf(wanted).findPeers(wanted)
+	peers := c.peersOf(wanted)
 	for _, r := range c.rules {
 		for _, target := range c.before.targetsOf(r.old...) {
 			for _, p := range peers[target] {
@@ -56,29 +57,48 @@ func (c *comparison) addPeers() {
 	}
 }
 
-// withUsersOf returns a comparison that also has the first omitted sites that use each of some targets.
-func (c *comparison) withUsersOf(targets map[string]bool) *comparison {
+// peersOf finds the peers of some targets, also among the omitted sites. The first users of a target usually
+// suffice, but one that has it only as a standby, or on a route without statistics, is no peer.
+func (c *comparison) peersOf(targets map[string]bool) map[string][]Peer {
+	first, users := c.withUsersOf(targets, maxPeers)
+	peers := first.findPeers(targets)
+	for target, sites := range users {
+		if len(sites) == maxPeers && len(peers[target]) < maxPeers {
+			all, _ := c.withUsersOf(targets, math.MaxInt)
+			return all.findPeers(targets)
+		}
+	}
+	return peers
+}
+
+// withUsersOf returns a comparison that also has the first omitted sites that use each of some targets, and
+// those sites by target.
+func (c *comparison) withUsersOf(targets map[string]bool, limit int) (*comparison, map[string]map[string]bool) {
 	var sites []string
-	users := map[string][]string{}
+	users := map[string]map[string]bool{}
 	for site, h := range c.focus.Omitted() {
 		if encoded.First(h.Body, encoded.HostRoutes, encoded.RouteStats) == nil { // a peer needs statistics
 			continue
 		}
 		for _, cluster := range h.Clusters() {
 			for _, target := range c.before.targets(string(cluster)) {
-				if targets[target] && len(users[target]) < maxPeers && !slices.Contains(users[target], site) {
-					users[target] = append(users[target], site)
-					sites = append(sites, site)
+				if !targets[target] || len(users[target]) == limit {
+					continue
 				}
+				if users[target] == nil {
+					users[target] = map[string]bool{}
+				}
+				users[target][site] = true
+				sites = append(sites, site)
 			}
 		}
 	}
 	if sites == nil {
-		return c
+		return c, users
 	}
 	wider := newComparison(nil, c.focus.With(sites))
 	wider.changed = c.changed
-	return wider.index(c.before.revision, c.after.revision)
+	return wider.index(c.before.revision, c.after.revision), users
 }
 
 // findPeers decodes only the hosts that use a wanted target which still lacks peers.
