@@ -11,6 +11,7 @@ import (
 	"github.com/org/envoy-control-plane/internal/envoy/encoded"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/envoy/xdscluster"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 )
 
 // maxFocusClusters is the number of changed clusters up to which a change gets a focus. Each costs a
@@ -88,8 +89,9 @@ func (b *focusBuilder) addChange(change *fsmpb.Change) bool {
 	case url == fsm.TypeListener:
 		return change.GetOp() == fsmpb.Change_UPDATED && b.addListenerChange(name)
 	}
-	// A discovered manager comes and goes with its chain.
-	return IsDiscoveredManager(b.after, url, name) && change.GetOp() != fsmpb.Change_UPDATED
+	// A discovered manager and a credentials filter come and go with their chain.
+	isCredentials := url == fsm.TypeExtension && strings.HasSuffix(name, generated.CredentialsSuffix)
+	return (isCredentials || IsDiscoveredManager(b.after, url, name)) && change.GetOp() != fsmpb.Change_UPDATED
 }
 
 // addTableChange keeps the sites whose virtual hosts differ, or all if the table's settings do.

@@ -86,8 +86,8 @@ func TestFocusChangesNoResult(t *testing.T) {
 				before = after
 			}
 			t.Logf("%d of %d changes had a focus", focused, rounds)
-			if focused == 0 {
-				t.Error("no change had a focus")
+			if focused < rounds/6 {
+				t.Error("too few changes had a focus")
 			}
 		})
 	}
@@ -181,13 +181,16 @@ func servingOf(rev *fsm.Revision, focus *revision.Focus, withClusters bool) map[
 // The usual writes must not read the other sites.
 func TestUsualWritesOmitOtherSites(t *testing.T) {
 	in := gateway.Input{Features: []string{wire.FeatureDiscoveredManagers, wire.FeaturePolicies, wire.FeatureRequests}}
-	base := newFleet().with(t, append(bystanders(), `*.a.test targets: ["10.0.0.5:80"]`+secure)...)
+	// The last site keeps a manager discovered, and so the listener's witness, when another is deleted.
+	base := newFleet().with(t, bystanders()...).with(t, `*.a.test targets: ["10.0.0.5:80"]`+secure, `z.invalid targets: ["10.0.0.5:80"]`+secure)
 	before := base.revision(t, in)
 	for _, step := range []string{
 		`s1.invalid targets: ["10.0.0.8:80"]`,
 		`new.a.test targets: ["10.0.0.5:80"]` + secure,
 		`new.invalid targets: ["10.0.0.5:80"]` + plain,
+		`login.a.test targets: ["10.0.0.5:80"]` + secure + ", allow: [10.0.0.0/8]",
 		"plain.invalid",
+		"s14.a.test", // it has an allow list, and falls to the wildcard
 	} {
 		after := base.with(t, step).revision(t, in)
 		host, _, _ := strings.Cut(step, " ")
