@@ -58,8 +58,8 @@ spec:
 
 // countdownContext is cancelled after a number of checks.
 type countdownContext struct {
-	context.Context //nolint:containedctx // it is a context
-	checks          int
+	context.Context
+	checks int
 }
 
 func (c *countdownContext) Err() error {
@@ -106,6 +106,7 @@ func TestGuardsOfParts(t *testing.T) {
 	challenges := func(secret string, names ...string) func(*Input, *editableEnvironment) {
 		return func(_ *Input, env *editableEnvironment) { env.challenges[secret] = names }
 	}
+	allAreWritten := inputChanges(0, 1)["Written"]
 	for name, c := range map[string]struct {
 		edits []string
 		input func(*Input, *editableEnvironment)
@@ -116,10 +117,10 @@ func TestGuardsOfParts(t *testing.T) {
 		"HTTP/3 with its UDP port taken":      {edits: []string{"HTTP/3", "UDP on the HTTPS port"}},
 		"a warning for a shared login":        {edits: []string{"a login for the Gateway", "passthrough"}},
 		"a site that replaces a shared login": {edits: []string{"a login for the Gateway", "a password"}},
-		"a login for unknown hosts": {[]string{"a route on the Gateway for all hosts", "a login for the route for all hosts"},
-			inputChanges(0, 1)["Written"]},
-		"a newer setting in a shared policy": {[]string{"upgrades for the Gateway", "a login for one path"},
-			inputChanges(0, 1)["Written"]},
+		"a login for unknown hosts": {
+			[]string{"a route on the Gateway for all hosts", "a login for the route for all hosts"}, allAreWritten,
+		},
+		"a newer setting in a shared policy": {[]string{"upgrades for the Gateway", "a login for one path"}, allAreWritten},
 		"too few certificates for a crowded port": {input: func(_ *Input, env *editableEnvironment) {
 			for i := range splitSites - maxListedListeners {
 				env.missingSecrets[siteName(i)] = true
