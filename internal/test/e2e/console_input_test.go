@@ -107,7 +107,7 @@ func (p *editedSite) correctRejectedSite() {
 	p.paste("[name=host]", fmt.Sprint(":", startUpstream(p.t, "another program")))
 	p.paste("[name=targets]", p.backend)
 	p.press("Apply")
-	p.sees("Your change to fleet edge was rolled back", "Envoy rejected it", "Address already in use")
+	p.sees("Your change to fleet edge was rolled back", "Envoy rejected its rollout", "Address already in use")
 	p.accessible()
 	p.picture("console-rejected-site")
 	p.press("Edit my input")

@@ -92,7 +92,9 @@ function ChangeForm({ tenant, fleet, loaded, reload }: {
       const { yaml } = changeSet(text, { ...rest, message: message || undefined, expect_revision: revision });
       return send<Changed>("POST", query(base + "/changes", { force, probe }), yaml);
     };
-    const done = await writeAsPreviewed(changed!, write, dryRun).catch((e) => {
+    // An override applies only to what its user saw, and a newer revision can add to the harm.
+    const overrides = force || probe === "off";
+    const done = await (overrides ? write(changed!) : writeAsPreviewed(changed!, write, dryRun)).catch((e) => {
       if (!isProbeRefusal(e)) setRound(round + 1); // somebody else may have changed the fleet
       throw e;
     });

@@ -1,5 +1,5 @@
 // Notices that somebody else has changed the object in a form, and lets the user decide.
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import { TextDiff } from "../components/diff";
 
 /** The state of an object that the edits in a form are based on. `undefined` means that it does not exist. */
@@ -22,9 +22,11 @@ function isSame(a: unknown, b: unknown): boolean {
 export function useBase<T>(loaded?: T, read?: () => Promise<T | undefined>): Base<T> {
   const [value, setValue] = useState(loaded);
   const [latest, setLatest] = useState(loaded);
+  const checks = useRef(0);
   async function check() {
+    const number = ++checks.current;
     const now = await read?.();
-    setLatest(now);
+    if (number === checks.current) setLatest(now); // responses can arrive out of order
     if (!isSame(now, value)) throw new Error("Nothing was saved, because somebody else made a change first.");
   }
   return { value, latest, conflicts: !isSame(value, latest), check, advance: () => setValue(latest) };

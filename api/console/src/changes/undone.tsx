@@ -24,6 +24,7 @@ let reopened: Write | undefined;
 
 function forget() {
   lastWrite.value = undefined;
+  reopened = undefined;
 }
 
 /**
@@ -77,7 +78,7 @@ export function UndoneWrite() {
         </div>
       </div>
       <p class="detail">
-        {undone.cause === "rejected" ? "Envoy rejected it" : "Its rollout ended"}: {undone.reason}
+        {undone.cause === "rejected" ? "Envoy rejected its rollout" : "Its rollout ended"}: {undone.reason}
       </p>
     </section>
   );

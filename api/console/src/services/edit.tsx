@@ -17,6 +17,7 @@ import type { Endpoints, EndpointsWritten } from "../wire";
 interface Stored {
   version: string;
   yaml: string;
+  editable: boolean;
 }
 
 /** The API returns discovered endpoints together with manual ones, so saving them would freeze them. */
@@ -25,8 +26,8 @@ export function isEditable({ parts }: Endpoints): boolean {
 }
 
 async function readStored(url: string): Promise<Stored> {
-  const { version, resource } = await get<Endpoints>(url);
-  return { version, yaml: toYAML(resource) };
+  const endpoints = await get<Endpoints>(url);
+  return { version: endpoints.version, yaml: toYAML(endpoints.resource), editable: isEditable(endpoints) };
 }
 
 export function EditService({ tenant, name }: { tenant: string; name: string }) {
@@ -61,7 +62,8 @@ function EndpointsForm({ url, loaded, page }: { url: string; loaded: Stored; pag
       throw refusal;
     }
   }
-  const request = text !== before && !base.conflicts ? `${version} ${text}` : "";
+  const isDiscovered = base.value?.editable === false;
+  const request = text !== before && !base.conflicts && !isDiscovered ? `${version} ${text}` : "";
   const { result, error: refusal } = useDryRun(request, () => write({ dry_run: true }));
   const probed = useProbedWrite(request, !!result, async (probe) => {
     const { notices } = await write({ probe });
@@ -75,6 +77,11 @@ function EndpointsForm({ url, loaded, page }: { url: string; loaded: Stored; pag
         Endpoints have no rollout: every proxy that uses this service gets them immediately. Before saving, one proxy
         probes the new addresses.
       </p>
+      {isDiscovered && (
+        <p class="callout warning" role="alert">
+          A source discovers these endpoints, so they cannot be edited here.
+        </p>
+      )}
       <Editor label="Endpoints as YAML" text={text} mistakes={[]} onText={setText} />
       <Conflict
         name="these endpoints"

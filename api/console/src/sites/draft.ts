@@ -67,7 +67,10 @@ export function describeDraft(draft: Draft): string {
 /** Applies the edits that lead from stored to draft to a newer version of the site. */
 export function mergeDraft(draft: Draft, stored: Draft, newer: Draft): Draft {
   const edited = Object.entries(draft).filter(([name, value]) => value !== stored[name as keyof Draft]);
-  return { ...newer, ...Object.fromEntries(edited) };
+  const merged = { ...newer, ...Object.fromEntries(edited) };
+  // An edited field counts only while the form has the choice that shows it.
+  if (edited.some(([name]) => name === draft.backend)) merged.backend = draft.backend;
+  return merged;
 }
 
 const defaults: Partial<Draft> = { http_port: "80", https_port: "443", proxy_headers: "set" };
