@@ -2717,6 +2717,103 @@ func (x *ReadIndexReply) GetAccessIndex() uint64 {
 	return 0
 }
 
+type TurnRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Fleet         string                 `protobuf:"bytes,2,opt,name=fleet,proto3" json:"fleet,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TurnRequest) Reset() {
+	*x = TurnRequest{}
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TurnRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TurnRequest) ProtoMessage() {}
+
+func (x *TurnRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TurnRequest.ProtoReflect.Descriptor instead.
+func (*TurnRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *TurnRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *TurnRequest) GetFleet() string {
+	if x != nil {
+		return x.Fleet
+	}
+	return ""
+}
+
+type TurnReply struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A read index that was confirmed after the turn began.
+	Index         uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TurnReply) Reset() {
+	*x = TurnReply{}
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TurnReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TurnReply) ProtoMessage() {}
+
+func (x *TurnReply) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TurnReply.ProtoReflect.Descriptor instead.
+func (*TurnReply) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *TurnReply) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 type ConfirmRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2725,7 +2822,7 @@ type ConfirmRequest struct {
 
 func (x *ConfirmRequest) Reset() {
 	*x = ConfirmRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2737,7 +2834,7 @@ func (x *ConfirmRequest) String() string {
 func (*ConfirmRequest) ProtoMessage() {}
 
 func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[35]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2750,7 +2847,7 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 type ConfirmReply struct {
@@ -2763,7 +2860,7 @@ type ConfirmReply struct {
 
 func (x *ConfirmReply) Reset() {
 	*x = ConfirmReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[36]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2775,7 +2872,7 @@ func (x *ConfirmReply) String() string {
 func (*ConfirmReply) ProtoMessage() {}
 
 func (x *ConfirmReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[36]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2788,7 +2885,7 @@ func (x *ConfirmReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmReply.ProtoReflect.Descriptor instead.
 func (*ConfirmReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ConfirmReply) GetServerId() string {
@@ -2819,7 +2916,7 @@ type QueryRequest struct {
 
 func (x *QueryRequest) Reset() {
 	*x = QueryRequest{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[37]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2831,7 +2928,7 @@ func (x *QueryRequest) String() string {
 func (*QueryRequest) ProtoMessage() {}
 
 func (x *QueryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[37]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2844,7 +2941,7 @@ func (x *QueryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryRequest.ProtoReflect.Descriptor instead.
 func (*QueryRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *QueryRequest) GetQuery() *fsmpb.Query {
@@ -2888,7 +2985,7 @@ type QueryReply struct {
 
 func (x *QueryReply) Reset() {
 	*x = QueryReply{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[38]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2900,7 +2997,7 @@ func (x *QueryReply) String() string {
 func (*QueryReply) ProtoMessage() {}
 
 func (x *QueryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[38]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2913,7 +3010,7 @@ func (x *QueryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryReply.ProtoReflect.Descriptor instead.
 func (*QueryReply) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_clusterpb_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *QueryReply) GetAnswer() *fsmpb.Answer {
@@ -2957,7 +3054,7 @@ type RecoveryRecords_Performed struct {
 
 func (x *RecoveryRecords_Performed) Reset() {
 	*x = RecoveryRecords_Performed{}
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[39]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2969,7 +3066,7 @@ func (x *RecoveryRecords_Performed) String() string {
 func (*RecoveryRecords_Performed) ProtoMessage() {}
 
 func (x *RecoveryRecords_Performed) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[39]
+	mi := &file_cluster_clusterpb_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3247,7 +3344,12 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\x0eReadIndexReply\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x121\n" +
 	"\aoutcome\x18\x02 \x01(\v2\x17.ecp.cluster.v1.OutcomeR\aoutcome\x12!\n" +
-	"\faccess_index\x18\x03 \x01(\x04R\vaccessIndex\"\x10\n" +
+	"\faccess_index\x18\x03 \x01(\x04R\vaccessIndex\";\n" +
+	"\vTurnRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
+	"\x05fleet\x18\x02 \x01(\tR\x05fleet\"!\n" +
+	"\tTurnReply\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\"\x10\n" +
 	"\x0eConfirmRequest\"?\n" +
 	"\fConfirmReply\x12\x1b\n" +
 	"\tserver_id\x18\x01 \x01(\tR\bserverId\x12\x12\n" +
@@ -3262,7 +3364,7 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\x06answer\x18\x01 \x01(\v2\x12.ecp.fsm.v1.AnswerR\x06answer\x121\n" +
 	"\aoutcome\x18\x02 \x01(\v2\x17.ecp.cluster.v1.OutcomeR\aoutcome\x120\n" +
 	"\atraffic\x18\x03 \x01(\v2\x16.ecp.traffic.v1.AnswerR\atraffic\x124\n" +
-	"\arelayed\x18\x04 \x01(\v2\x1a.ecp.cluster.v1.QueryReplyR\arelayed2\x98\b\n" +
+	"\arelayed\x18\x04 \x01(\v2\x1a.ecp.cluster.v1.QueryReplyR\arelayed2\xda\b\n" +
 	"\x04Peer\x12?\n" +
 	"\x05Probe\x12\x1c.ecp.cluster.v1.ProbeRequest\x1a\x18.ecp.cluster.v1.NodeInfo\x12G\n" +
 	"\aPromise\x12\x1e.ecp.cluster.v1.PromiseRequest\x1a\x1c.ecp.cluster.v1.PromiseReply\x12<\n" +
@@ -3271,7 +3373,8 @@ const file_cluster_clusterpb_cluster_proto_rawDesc = "" +
 	"\bTransfer\x12\x1f.ecp.cluster.v1.TransferRequest\x1a\x17.ecp.cluster.v1.Outcome\x12G\n" +
 	"\aPropose\x12\x1e.ecp.cluster.v1.ProposeRequest\x1a\x1c.ecp.cluster.v1.ProposeReply\x12S\n" +
 	"\vProposeMany\x12\".ecp.cluster.v1.ProposeManyRequest\x1a .ecp.cluster.v1.ProposeManyReply\x12M\n" +
-	"\tReadIndex\x12 .ecp.cluster.v1.ReadIndexRequest\x1a\x1e.ecp.cluster.v1.ReadIndexReply\x12G\n" +
+	"\tReadIndex\x12 .ecp.cluster.v1.ReadIndexRequest\x1a\x1e.ecp.cluster.v1.ReadIndexReply\x12@\n" +
+	"\x04Turn\x12\x1b.ecp.cluster.v1.TurnRequest\x1a\x19.ecp.cluster.v1.TurnReply0\x01\x12G\n" +
 	"\aConfirm\x12\x1e.ecp.cluster.v1.ConfirmRequest\x1a\x1c.ecp.cluster.v1.ConfirmReply\x12A\n" +
 	"\x05Query\x12\x1c.ecp.cluster.v1.QueryRequest\x1a\x1a.ecp.cluster.v1.QueryReply\x12I\n" +
 	"\bFinalize\x12\x1f.ecp.cluster.v1.FinalizeRequest\x1a\x1c.ecp.cluster.v1.ProposeReply\x12>\n" +
@@ -3293,7 +3396,7 @@ func file_cluster_clusterpb_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_clusterpb_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_cluster_clusterpb_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_cluster_clusterpb_cluster_proto_goTypes = []any{
 	(Hello_Kind)(0),                   // 0: ecp.cluster.v1.Hello.Kind
 	(*Hello)(nil),                     // 1: ecp.cluster.v1.Hello
@@ -3331,18 +3434,20 @@ var file_cluster_clusterpb_cluster_proto_goTypes = []any{
 	(*ProposeManyReply)(nil),          // 33: ecp.cluster.v1.ProposeManyReply
 	(*ReadIndexRequest)(nil),          // 34: ecp.cluster.v1.ReadIndexRequest
 	(*ReadIndexReply)(nil),            // 35: ecp.cluster.v1.ReadIndexReply
-	(*ConfirmRequest)(nil),            // 36: ecp.cluster.v1.ConfirmRequest
-	(*ConfirmReply)(nil),              // 37: ecp.cluster.v1.ConfirmReply
-	(*QueryRequest)(nil),              // 38: ecp.cluster.v1.QueryRequest
-	(*QueryReply)(nil),                // 39: ecp.cluster.v1.QueryReply
-	(*RecoveryRecords_Performed)(nil), // 40: ecp.cluster.v1.RecoveryRecords.Performed
-	(*fsmpb.BackupReport)(nil),        // 41: ecp.fsm.v1.BackupReport
-	(*fsmpb.ArchiveReport)(nil),       // 42: ecp.fsm.v1.ArchiveReport
-	(*fsmpb.Result)(nil),              // 43: ecp.fsm.v1.Result
-	(*fsmpb.Query)(nil),               // 44: ecp.fsm.v1.Query
-	(*trafficpb.Query)(nil),           // 45: ecp.traffic.v1.Query
-	(*fsmpb.Answer)(nil),              // 46: ecp.fsm.v1.Answer
-	(*trafficpb.Answer)(nil),          // 47: ecp.traffic.v1.Answer
+	(*TurnRequest)(nil),               // 36: ecp.cluster.v1.TurnRequest
+	(*TurnReply)(nil),                 // 37: ecp.cluster.v1.TurnReply
+	(*ConfirmRequest)(nil),            // 38: ecp.cluster.v1.ConfirmRequest
+	(*ConfirmReply)(nil),              // 39: ecp.cluster.v1.ConfirmReply
+	(*QueryRequest)(nil),              // 40: ecp.cluster.v1.QueryRequest
+	(*QueryReply)(nil),                // 41: ecp.cluster.v1.QueryReply
+	(*RecoveryRecords_Performed)(nil), // 42: ecp.cluster.v1.RecoveryRecords.Performed
+	(*fsmpb.BackupReport)(nil),        // 43: ecp.fsm.v1.BackupReport
+	(*fsmpb.ArchiveReport)(nil),       // 44: ecp.fsm.v1.ArchiveReport
+	(*fsmpb.Result)(nil),              // 45: ecp.fsm.v1.Result
+	(*fsmpb.Query)(nil),               // 46: ecp.fsm.v1.Query
+	(*trafficpb.Query)(nil),           // 47: ecp.traffic.v1.Query
+	(*fsmpb.Answer)(nil),              // 48: ecp.fsm.v1.Answer
+	(*trafficpb.Answer)(nil),          // 49: ecp.traffic.v1.Answer
 }
 var file_cluster_clusterpb_cluster_proto_depIdxs = []int32{
 	0,  // 0: ecp.cluster.v1.Hello.kind:type_name -> ecp.cluster.v1.Hello.Kind
@@ -3350,11 +3455,11 @@ var file_cluster_clusterpb_cluster_proto_depIdxs = []int32{
 	6,  // 2: ecp.cluster.v1.Promise.members:type_name -> ecp.cluster.v1.Seed
 	12, // 3: ecp.cluster.v1.ProbeRequest.recovery_notices:type_name -> ecp.cluster.v1.RecoveryNotice
 	11, // 4: ecp.cluster.v1.ProbeRequest.handovers:type_name -> ecp.cluster.v1.HandoverHistory
-	40, // 5: ecp.cluster.v1.RecoveryRecords.performed:type_name -> ecp.cluster.v1.RecoveryRecords.Performed
+	42, // 5: ecp.cluster.v1.RecoveryRecords.performed:type_name -> ecp.cluster.v1.RecoveryRecords.Performed
 	12, // 6: ecp.cluster.v1.RecoveryRecords.fences:type_name -> ecp.cluster.v1.RecoveryNotice
 	5,  // 7: ecp.cluster.v1.NodeInfo.promise:type_name -> ecp.cluster.v1.Promise
-	41, // 8: ecp.cluster.v1.NodeInfo.backup:type_name -> ecp.fsm.v1.BackupReport
-	42, // 9: ecp.cluster.v1.NodeInfo.archive:type_name -> ecp.fsm.v1.ArchiveReport
+	43, // 8: ecp.cluster.v1.NodeInfo.backup:type_name -> ecp.fsm.v1.BackupReport
+	44, // 9: ecp.cluster.v1.NodeInfo.archive:type_name -> ecp.fsm.v1.ArchiveReport
 	12, // 10: ecp.cluster.v1.NodeInfo.recovery_notices:type_name -> ecp.cluster.v1.RecoveryNotice
 	13, // 11: ecp.cluster.v1.NodeInfo.quorum_span:type_name -> ecp.cluster.v1.QuorumSpan
 	16, // 12: ecp.cluster.v1.NodeInfo.condition:type_name -> ecp.cluster.v1.Condition
@@ -3365,19 +3470,19 @@ var file_cluster_clusterpb_cluster_proto_depIdxs = []int32{
 	5,  // 17: ecp.cluster.v1.PromiseRequest.promise:type_name -> ecp.cluster.v1.Promise
 	15, // 18: ecp.cluster.v1.PromiseReply.info:type_name -> ecp.cluster.v1.NodeInfo
 	30, // 19: ecp.cluster.v1.ProposeRequest.access:type_name -> ecp.cluster.v1.AccessCheck
-	43, // 20: ecp.cluster.v1.ProposeReply.result:type_name -> ecp.fsm.v1.Result
+	45, // 20: ecp.cluster.v1.ProposeReply.result:type_name -> ecp.fsm.v1.Result
 	28, // 21: ecp.cluster.v1.ProposeReply.outcome:type_name -> ecp.cluster.v1.Outcome
 	30, // 22: ecp.cluster.v1.ProposeReply.recheck:type_name -> ecp.cluster.v1.AccessCheck
 	30, // 23: ecp.cluster.v1.ProposeManyRequest.access:type_name -> ecp.cluster.v1.AccessCheck
 	31, // 24: ecp.cluster.v1.ProposeManyReply.replies:type_name -> ecp.cluster.v1.ProposeReply
 	28, // 25: ecp.cluster.v1.ReadIndexReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	44, // 26: ecp.cluster.v1.QueryRequest.query:type_name -> ecp.fsm.v1.Query
-	45, // 27: ecp.cluster.v1.QueryRequest.traffic:type_name -> ecp.traffic.v1.Query
-	38, // 28: ecp.cluster.v1.QueryRequest.relay:type_name -> ecp.cluster.v1.QueryRequest
-	46, // 29: ecp.cluster.v1.QueryReply.answer:type_name -> ecp.fsm.v1.Answer
+	46, // 26: ecp.cluster.v1.QueryRequest.query:type_name -> ecp.fsm.v1.Query
+	47, // 27: ecp.cluster.v1.QueryRequest.traffic:type_name -> ecp.traffic.v1.Query
+	40, // 28: ecp.cluster.v1.QueryRequest.relay:type_name -> ecp.cluster.v1.QueryRequest
+	48, // 29: ecp.cluster.v1.QueryReply.answer:type_name -> ecp.fsm.v1.Answer
 	28, // 30: ecp.cluster.v1.QueryReply.outcome:type_name -> ecp.cluster.v1.Outcome
-	47, // 31: ecp.cluster.v1.QueryReply.traffic:type_name -> ecp.traffic.v1.Answer
-	39, // 32: ecp.cluster.v1.QueryReply.relayed:type_name -> ecp.cluster.v1.QueryReply
+	49, // 31: ecp.cluster.v1.QueryReply.traffic:type_name -> ecp.traffic.v1.Answer
+	41, // 32: ecp.cluster.v1.QueryReply.relayed:type_name -> ecp.cluster.v1.QueryReply
 	12, // 33: ecp.cluster.v1.RecoveryRecords.Performed.notice:type_name -> ecp.cluster.v1.RecoveryNotice
 	10, // 34: ecp.cluster.v1.Peer.Probe:input_type -> ecp.cluster.v1.ProbeRequest
 	20, // 35: ecp.cluster.v1.Peer.Promise:input_type -> ecp.cluster.v1.PromiseRequest
@@ -3387,30 +3492,32 @@ var file_cluster_clusterpb_cluster_proto_depIdxs = []int32{
 	29, // 39: ecp.cluster.v1.Peer.Propose:input_type -> ecp.cluster.v1.ProposeRequest
 	32, // 40: ecp.cluster.v1.Peer.ProposeMany:input_type -> ecp.cluster.v1.ProposeManyRequest
 	34, // 41: ecp.cluster.v1.Peer.ReadIndex:input_type -> ecp.cluster.v1.ReadIndexRequest
-	36, // 42: ecp.cluster.v1.Peer.Confirm:input_type -> ecp.cluster.v1.ConfirmRequest
-	38, // 43: ecp.cluster.v1.Peer.Query:input_type -> ecp.cluster.v1.QueryRequest
-	27, // 44: ecp.cluster.v1.Peer.Finalize:input_type -> ecp.cluster.v1.FinalizeRequest
-	25, // 45: ecp.cluster.v1.Peer.Drain:input_type -> ecp.cluster.v1.DrainRequest
-	26, // 46: ecp.cluster.v1.Peer.Vote:input_type -> ecp.cluster.v1.VoteRequest
-	7,  // 47: ecp.cluster.v1.Peer.Stage:input_type -> ecp.cluster.v1.StageRequest
-	8,  // 48: ecp.cluster.v1.Peer.Fetch:input_type -> ecp.cluster.v1.FetchRequest
-	15, // 49: ecp.cluster.v1.Peer.Probe:output_type -> ecp.cluster.v1.NodeInfo
-	21, // 50: ecp.cluster.v1.Peer.Promise:output_type -> ecp.cluster.v1.PromiseReply
-	28, // 51: ecp.cluster.v1.Peer.Join:output_type -> ecp.cluster.v1.Outcome
-	28, // 52: ecp.cluster.v1.Peer.Remove:output_type -> ecp.cluster.v1.Outcome
-	28, // 53: ecp.cluster.v1.Peer.Transfer:output_type -> ecp.cluster.v1.Outcome
-	31, // 54: ecp.cluster.v1.Peer.Propose:output_type -> ecp.cluster.v1.ProposeReply
-	33, // 55: ecp.cluster.v1.Peer.ProposeMany:output_type -> ecp.cluster.v1.ProposeManyReply
-	35, // 56: ecp.cluster.v1.Peer.ReadIndex:output_type -> ecp.cluster.v1.ReadIndexReply
-	37, // 57: ecp.cluster.v1.Peer.Confirm:output_type -> ecp.cluster.v1.ConfirmReply
-	39, // 58: ecp.cluster.v1.Peer.Query:output_type -> ecp.cluster.v1.QueryReply
-	31, // 59: ecp.cluster.v1.Peer.Finalize:output_type -> ecp.cluster.v1.ProposeReply
-	28, // 60: ecp.cluster.v1.Peer.Drain:output_type -> ecp.cluster.v1.Outcome
-	28, // 61: ecp.cluster.v1.Peer.Vote:output_type -> ecp.cluster.v1.Outcome
-	28, // 62: ecp.cluster.v1.Peer.Stage:output_type -> ecp.cluster.v1.Outcome
-	9,  // 63: ecp.cluster.v1.Peer.Fetch:output_type -> ecp.cluster.v1.Chunk
-	49, // [49:64] is the sub-list for method output_type
-	34, // [34:49] is the sub-list for method input_type
+	36, // 42: ecp.cluster.v1.Peer.Turn:input_type -> ecp.cluster.v1.TurnRequest
+	38, // 43: ecp.cluster.v1.Peer.Confirm:input_type -> ecp.cluster.v1.ConfirmRequest
+	40, // 44: ecp.cluster.v1.Peer.Query:input_type -> ecp.cluster.v1.QueryRequest
+	27, // 45: ecp.cluster.v1.Peer.Finalize:input_type -> ecp.cluster.v1.FinalizeRequest
+	25, // 46: ecp.cluster.v1.Peer.Drain:input_type -> ecp.cluster.v1.DrainRequest
+	26, // 47: ecp.cluster.v1.Peer.Vote:input_type -> ecp.cluster.v1.VoteRequest
+	7,  // 48: ecp.cluster.v1.Peer.Stage:input_type -> ecp.cluster.v1.StageRequest
+	8,  // 49: ecp.cluster.v1.Peer.Fetch:input_type -> ecp.cluster.v1.FetchRequest
+	15, // 50: ecp.cluster.v1.Peer.Probe:output_type -> ecp.cluster.v1.NodeInfo
+	21, // 51: ecp.cluster.v1.Peer.Promise:output_type -> ecp.cluster.v1.PromiseReply
+	28, // 52: ecp.cluster.v1.Peer.Join:output_type -> ecp.cluster.v1.Outcome
+	28, // 53: ecp.cluster.v1.Peer.Remove:output_type -> ecp.cluster.v1.Outcome
+	28, // 54: ecp.cluster.v1.Peer.Transfer:output_type -> ecp.cluster.v1.Outcome
+	31, // 55: ecp.cluster.v1.Peer.Propose:output_type -> ecp.cluster.v1.ProposeReply
+	33, // 56: ecp.cluster.v1.Peer.ProposeMany:output_type -> ecp.cluster.v1.ProposeManyReply
+	35, // 57: ecp.cluster.v1.Peer.ReadIndex:output_type -> ecp.cluster.v1.ReadIndexReply
+	37, // 58: ecp.cluster.v1.Peer.Turn:output_type -> ecp.cluster.v1.TurnReply
+	39, // 59: ecp.cluster.v1.Peer.Confirm:output_type -> ecp.cluster.v1.ConfirmReply
+	41, // 60: ecp.cluster.v1.Peer.Query:output_type -> ecp.cluster.v1.QueryReply
+	31, // 61: ecp.cluster.v1.Peer.Finalize:output_type -> ecp.cluster.v1.ProposeReply
+	28, // 62: ecp.cluster.v1.Peer.Drain:output_type -> ecp.cluster.v1.Outcome
+	28, // 63: ecp.cluster.v1.Peer.Vote:output_type -> ecp.cluster.v1.Outcome
+	28, // 64: ecp.cluster.v1.Peer.Stage:output_type -> ecp.cluster.v1.Outcome
+	9,  // 65: ecp.cluster.v1.Peer.Fetch:output_type -> ecp.cluster.v1.Chunk
+	50, // [50:66] is the sub-list for method output_type
+	34, // [34:50] is the sub-list for method input_type
 	34, // [34:34] is the sub-list for extension type_name
 	34, // [34:34] is the sub-list for extension extendee
 	0,  // [0:34] is the sub-list for field type_name
@@ -3429,7 +3536,7 @@ func file_cluster_clusterpb_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_clusterpb_cluster_proto_rawDesc), len(file_cluster_clusterpb_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   40,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

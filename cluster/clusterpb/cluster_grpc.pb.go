@@ -29,6 +29,7 @@ const (
 	Peer_Propose_FullMethodName     = "/ecp.cluster.v1.Peer/Propose"
 	Peer_ProposeMany_FullMethodName = "/ecp.cluster.v1.Peer/ProposeMany"
 	Peer_ReadIndex_FullMethodName   = "/ecp.cluster.v1.Peer/ReadIndex"
+	Peer_Turn_FullMethodName        = "/ecp.cluster.v1.Peer/Turn"
 	Peer_Confirm_FullMethodName     = "/ecp.cluster.v1.Peer/Confirm"
 	Peer_Query_FullMethodName       = "/ecp.cluster.v1.Peer/Query"
 	Peer_Finalize_FullMethodName    = "/ecp.cluster.v1.Peer/Finalize"
@@ -56,6 +57,9 @@ type PeerClient interface {
 	// before it do not have it.
 	ProposeMany(ctx context.Context, in *ProposeManyRequest, opts ...grpc.CallOption) (*ProposeManyReply, error)
 	ReadIndex(ctx context.Context, in *ReadIndexRequest, opts ...grpc.CallOption) (*ReadIndexReply, error)
+	// Turn waits for the caller's turn to change a fleet, and sends one reply. The turn
+	// ends with the call. Only the leader answers, and older binaries do not have it.
+	Turn(ctx context.Context, in *TurnRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TurnReply], error)
 	// Confirm tells the term that the node is in.
 	Confirm(ctx context.Context, in *ConfirmRequest, opts ...grpc.CallOption) (*ConfirmReply, error)
 	Query(ctx context.Context, in *QueryRequest, opts ...grpc.CallOption) (*QueryReply, error)
@@ -160,6 +164,25 @@ func (c *peerClient) ReadIndex(ctx context.Context, in *ReadIndexRequest, opts .
 	return out, nil
 }
 
+func (c *peerClient) Turn(ctx context.Context, in *TurnRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TurnReply], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Peer_ServiceDesc.Streams[0], Peer_Turn_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[TurnRequest, TurnReply]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Peer_TurnClient = grpc.ServerStreamingClient[TurnReply]
+
 func (c *peerClient) Confirm(ctx context.Context, in *ConfirmRequest, opts ...grpc.CallOption) (*ConfirmReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ConfirmReply)
@@ -222,7 +245,7 @@ func (c *peerClient) Stage(ctx context.Context, in *StageRequest, opts ...grpc.C
 
 func (c *peerClient) Fetch(ctx context.Context, in *FetchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Chunk], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Peer_ServiceDesc.Streams[0], Peer_Fetch_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Peer_ServiceDesc.Streams[1], Peer_Fetch_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -257,6 +280,9 @@ type PeerServer interface {
 	// before it do not have it.
 	ProposeMany(context.Context, *ProposeManyRequest) (*ProposeManyReply, error)
 	ReadIndex(context.Context, *ReadIndexRequest) (*ReadIndexReply, error)
+	// Turn waits for the caller's turn to change a fleet, and sends one reply. The turn
+	// ends with the call. Only the leader answers, and older binaries do not have it.
+	Turn(*TurnRequest, grpc.ServerStreamingServer[TurnReply]) error
 	// Confirm tells the term that the node is in.
 	Confirm(context.Context, *ConfirmRequest) (*ConfirmReply, error)
 	Query(context.Context, *QueryRequest) (*QueryReply, error)
@@ -304,6 +330,9 @@ func (UnimplementedPeerServer) ProposeMany(context.Context, *ProposeManyRequest)
 }
 func (UnimplementedPeerServer) ReadIndex(context.Context, *ReadIndexRequest) (*ReadIndexReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadIndex not implemented")
+}
+func (UnimplementedPeerServer) Turn(*TurnRequest, grpc.ServerStreamingServer[TurnReply]) error {
+	return status.Error(codes.Unimplemented, "method Turn not implemented")
 }
 func (UnimplementedPeerServer) Confirm(context.Context, *ConfirmRequest) (*ConfirmReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Confirm not implemented")
@@ -491,6 +520,17 @@ func _Peer_ReadIndex_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_Turn_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(TurnRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(PeerServer).Turn(m, &grpc.GenericServerStream[TurnRequest, TurnReply]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Peer_TurnServer = grpc.ServerStreamingServer[TurnReply]
+
 func _Peer_Confirm_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ConfirmRequest)
 	if err := dec(in); err != nil {
@@ -675,6 +715,11 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		},
 	},
 	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "Turn",
+			Handler:       _Peer_Turn_Handler,
+			ServerStreams: true,
+		},
 		{
 			StreamName:    "Fetch",
 			Handler:       _Peer_Fetch_Handler,

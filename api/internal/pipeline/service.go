@@ -18,6 +18,7 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/seal"
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/internal/translation"
+	"github.com/org/envoy-control-plane/internal/fleetturn"
 	"github.com/org/envoy-control-plane/internal/probe"
 )
 
@@ -31,15 +32,18 @@ type Deps struct {
 	Sealer seal.Sealer
 	// Probes is nil if no write is probed.
 	Probes probe.Sender
+	// Turns is nil if there are no other nodes to consider.
+	Turns fleetturn.Source
 }
 
 // Service runs the write pipeline.
 type Service struct {
-	node *rest.Node
-	deps Deps
+	node  *rest.Node
+	deps  Deps
+	turns fleetturn.Queue
 }
 
 // New returns a Service.
 func New(node *rest.Node, deps Deps) *Service {
-	return &Service{node: node, deps: deps}
+	return &Service{node: node, deps: deps, turns: fleetturn.Queue{Source: deps.Turns}}
 }

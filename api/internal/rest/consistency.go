@@ -116,11 +116,17 @@ func (n *Node) sameEpoch(c *Call) error {
 // ConfirmedState returns a state that includes every write acknowledged before the call. With the context
 // of a [Call], it fails if the caller has lost a permission in that state.
 func (n *Node) ConfirmedState(ctx context.Context) (*fsm.State, error) {
-	index, err := n.Cluster.ReadIndex(ctx)
-	if err != nil {
-		return nil, err
+	return n.ConfirmedStateAt(ctx, 0)
+}
+
+// ConfirmedStateAt is like [Node.ConfirmedState], but asks the leader only if readIndex is 0.
+func (n *Node) ConfirmedStateAt(ctx context.Context, readIndex uint64) (_ *fsm.State, err error) {
+	if readIndex == 0 {
+		if readIndex, err = n.Cluster.ReadIndex(ctx); err != nil {
+			return nil, err
+		}
 	}
-	st, err := n.Cluster.WaitApplied(ctx, index)
+	st, err := n.Cluster.WaitApplied(ctx, readIndex)
 	if err != nil {
 		return nil, err
 	}

@@ -39,10 +39,9 @@ type Cache struct {
 	verdicts *lru.Cache[fleetKey, verdict]
 	blames   *lru.Cache[blameKey, string]
 
-	mu      sync.Mutex
-	fleets  *simplelru.LRU[fleetKey, *fleet]
-	size    int // the sum of the fleets' sizes
-	writers map[fleetKey]*writers
+	mu     sync.Mutex
+	fleets *simplelru.LRU[fleetKey, *fleet]
+	size   int // the sum of the fleets' sizes
 	// used has the fleets that have been used since the last call of Compact, and usedEarlier those
 	// of the period before.
 	used, usedEarlier map[fleetKey]bool
@@ -81,12 +80,6 @@ type fleet struct {
 	previewed *snapshot
 }
 
-// writers is the queue of requests that change one fleet.
-type writers struct {
-	lock  mutex
-	count int // guarded by Cache.mu
-}
-
 // mutex is a lock whose waiters can be cancelled.
 type mutex chan struct{}
 
@@ -105,7 +98,7 @@ func (m mutex) release() { <-m }
 func NewCache(observe func(time.Duration)) *Cache {
 	c := &Cache{
 		observe: observe, limit: maxCacheBytes, validator: sync.OnceValue(document.NewValidator),
-		writers: map[fleetKey]*writers{}, used: map[fleetKey]bool{},
+		used: map[fleetKey]bool{},
 	}
 	// These constructors fail only if the size is not positive.
 	c.admitted, _ = lru.New[[sha256.Size]byte, version](maxRemembered)
@@ -120,32 +113,6 @@ func (c *Cache) Bytes() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.size
-}
-
-// Serialize waits until no other caller is changing a fleet. Concurrent changes would be planned
-// from the same revision, and all but one would have to be translated again.
-func (c *Cache) Serialize(ctx context.Context, tenant, name string) (done func(), err error) {
-	key := fleetKey{tenant, name}
-	c.mu.Lock()
-	w := c.writers[key]
-	if w == nil {
-		w = &writers{lock: make(mutex, 1)}
-		c.writers[key] = w
-	}
-	w.count++
-	c.mu.Unlock()
-	leave := func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if w.count--; w.count == 0 {
-			delete(c.writers, key)
-		}
-	}
-	if err := w.lock.acquire(ctx); err != nil {
-		leave()
-		return nil, err
-	}
-	return func() { w.lock.release(); leave() }, nil
 }
 
 // open locks a fleet's entry, creating it if necessary. The caller must call close.

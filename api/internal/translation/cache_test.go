@@ -1,9 +1,7 @@
 package translation
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -131,22 +129,5 @@ func TestTranslatorPanic(t *testing.T) {
 	f := &fleet{observe: func(time.Duration) {}}
 	if _, err := f.translate(t.Context(), &f.translator, gateway.Input{Documents: []*document.Document{nil}}); err == nil {
 		t.Error("translating a nil document succeeded")
-	}
-}
-
-func TestSerialize(t *testing.T) {
-	t.Parallel()
-	c := NewCache(nil)
-	done, _ := c.Serialize(t.Context(), "default", "edge")
-	other, _ := c.Serialize(t.Context(), "default", "other")
-	cancelled, cancel := context.WithCancel(t.Context())
-	cancel()
-	if _, err := c.Serialize(cancelled, "default", "edge"); !errors.Is(err, context.Canceled) {
-		t.Errorf("a second writer got %v", err)
-	}
-	done()
-	other()
-	if len(c.writers) != 0 {
-		t.Errorf("locks remain: %v", c.writers)
 	}
 }
