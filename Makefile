@@ -75,7 +75,7 @@ proxies: build ## Connect simulated proxies to the cluster of make run, until Ct
 .PHONY: build
 build: ## Build the binaries into bin/
 	@mkdir -p bin
-	$(LAZY_GC) $(GO) build -ldflags '-s -w -X $(MODULE)/internal/build.version=$(VERSION) -X $(MODULE)/internal/build.commit=$(COMMIT)' -o bin/ $(COMMANDS)
+	$(LAZY_GC) $(GO) build -ldflags '-s -w -X $(MODULE)/internal/build.version=$(VERSION) -X $(MODULE)/internal/build.commit=$(COMMIT) $(SOAK_LDFLAGS)' -o bin/ $(COMMANDS)
 
 # One MB is left for the image's other files.
 .PHONY: size-check

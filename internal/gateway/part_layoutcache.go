@@ -13,6 +13,10 @@ import (
 // minSplitDocuments is the number of documents below which parts would gain nothing.
 const minSplitDocuments = 100
 
+// splitsEveryFleet is set by the linker in the programs that the soak tests, because most of its fleets are
+// small. See internal/tools/soak.mk.
+var splitsEveryFleet string
+
 // layoutCache has the layout of the last translation, and what it was derived from.
 type layoutCache struct {
 	// alwaysSplits also splits the fleets that gain nothing from it. It is for tests.
@@ -27,7 +31,8 @@ type layoutCache struct {
 
 // split returns the layout of a fleet, or nil if it must be translated whole. Most changes keep the layout.
 func (c *layoutCache) split(ctx context.Context, in Input) *layout {
-	if in.KubernetesSemantics || len(in.Documents) < minSplitDocuments && !c.alwaysSplits {
+	always := c.alwaysSplits || splitsEveryFleet != ""
+	if in.KubernetesSemantics || len(in.Documents) < minSplitDocuments && !always {
 		*c = layoutCache{alwaysSplits: c.alwaysSplits}
 		return nil
 	}
@@ -37,7 +42,7 @@ func (c *layoutCache) split(ctx context.Context, in Input) *layout {
 	}
 	env := &watchedEnvironment{env: in.Environment}
 	in.Environment = env
-	c.layout = newLayout(ctx, in, c.links, c.alwaysSplits)
+	c.layout = newLayout(ctx, in, c.links, always)
 	c.questions = env.questions
 	c.choosesInlineSites = choosesInlineSites(in)
 	if ctx.Err() != nil { // the layout may be missing only because of that

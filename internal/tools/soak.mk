@@ -28,6 +28,8 @@ SOAK_SEED := $(or $(ECP_SEED),$(shell echo $$((RANDOM * 32768 + RANDOM + 1))))
 $(SEEDED_PARTS): export ECP_SEED := $(SOAK_SEED)
 $(SEEDED_PARTS): export RAPID_SEED := $(SOAK_SEED)
 $(SEEDED_PARTS): SCHEDULES = 20000
+# The nodes also translate small fleets in parts, which they otherwise do only for large ones.
+$(SEEDED_PARTS): SOAK_LDFLAGS := -X $(MODULE)/internal/gateway.splitsEveryFleet=true
 $(SEEDED_PARTS): soak-seed build envoy $(GOTESTSUM)
 $(filter-out soak-ingress-nginx soak-platforms,$(PACKAGE_PARTS)): test-tools
 $(RACE_PARTS): $(COMPILER)
