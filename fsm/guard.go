@@ -1,6 +1,10 @@
 package fsm
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+)
 
 // Guards reject a change that looks like a mistake, unless it is forced.
 //
@@ -58,6 +62,17 @@ func (r *revisionBuilder) wouldGrow(next *Revision) *Error {
 			r.fleet.Name, hadCount, had, count, size)
 	}
 	return nil
+}
+
+// AddsLittle reports whether an upsert is too small for would_grow, whatever the size of the revision, which
+// may be nil. It is much cheaper than a simulation.
+func (r *Revision) AddsLittle(upsert []*fsmpb.Resource) bool {
+	added := 0
+	for _, res := range upsert {
+		stored, _ := r.Resource(res.GetTypeUrl(), res.GetName())
+		added += len(res.GetName()) + max(len(res.GetBody())-len(stored.GetBody()), 0)
+	}
+	return len(upsert) < growthResources && added < growthBytes
 }
 
 // countManagers returns the number of discovered managers, which are only parts of their listeners.

@@ -62,6 +62,33 @@ func TestGuardsWithDocuments(t *testing.T) {
 	}
 }
 
+func TestAddsLittleAgreesWithTheGuard(t *testing.T) {
+	t.Parallel()
+	const mebibyte = 1 << 20
+	sized := func(name string, size int) []*fsmpb.Resource {
+		return []*fsmpb.Resource{resource(fsm.TypeCluster, name, strings.Repeat("x", size))}
+	}
+	for name, c := range map[string]struct {
+		upsert []*fsmpb.Resource
+		little bool
+	}{
+		"99 resources":                    {numbered(fsm.TypeCluster, "gateway/", 99), true},
+		"100 resources":                   {numbered(fsm.TypeCluster, "gateway/", 100), false},
+		"a byte less than the limit":      {sized("b", mebibyte-2), true},
+		"the limit":                       {sized("b", mebibyte-1), false},
+		"a large resource grows a little": {sized("a", mebibyte+100), true},
+		"a large resource doubles":        {sized("a", 2*mebibyte), false},
+	} {
+		m := withDocuments(t, sized("a", mebibyte)...)
+		base, _ := m.state.Revision("default", "edge", 0)
+		little := base.AddsLittle(c.upsert)
+		code := fsm.Code(m.do(translated(c.upsert...)).GetCode())
+		if little != c.little || little == (code == fsm.CodeWouldGrow) {
+			t.Errorf("%s: AddsLittle is %t, and the change gets %q", name, little, code)
+		}
+	}
+}
+
 func TestAnEmptyFleetTakesAnyNumberOfDocuments(t *testing.T) {
 	t.Parallel()
 	clusters := numbered(fsm.TypeCluster, "gateway/", 200)

@@ -24,6 +24,9 @@ func (ch *ChangeRequest) excuseGrowth(c *rest.Call, st *fsm.State) error {
 	if to.Force || !hasDrift && !ch.AddsSites {
 		return nil
 	}
+	if base, _ := st.Revision(to.GetTenant(), to.GetFleet(), 0); base.AddsLittle(to.GetUpsert()) {
+		return nil
+	}
 	// The padding below must not count towards the quota. The write itself still does.
 	unlimited := &fsmpb.Command_SetBudget{SetBudget: &fsmpb.SetBudget{Bytes: unlimitedBudget}}
 	simulate := func(before *fsm.State, change *fsmpb.ChangeFleet) (*fsm.State, error) {
