@@ -100,7 +100,7 @@ func (s site) aliasSecrets() map[string]string {
 func Aliases(ids iter.Seq[string], documents Lookup) map[string]string {
 	hosts := map[string]string{}
 	for id := range ids {
-		if !strings.HasPrefix(id, "ListenerSet/") || !bytes.Contains(documents(id), []byte(policyapi.AliasInfix)) {
+		if !isListenerSetID(id) || !bytes.Contains(documents(id), []byte(policyapi.AliasInfix)) {
 			continue
 		}
 		set := documents.find(id)

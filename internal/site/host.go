@@ -44,7 +44,7 @@ func (s site) isPort() bool { return strings.HasPrefix(s.host, ":") }
 // Hosts returns the sorted hosts of the sites among a fleet's documents, without their aliases.
 func Hosts(ids iter.Seq[string], documents Lookup) (hosts []string) {
 	for id := range ids {
-		if !strings.HasPrefix(id, "ListenerSet/") {
+		if !isListenerSetID(id) {
 			continue
 		}
 		if host := documents.hostOf(documents.find(id)); host != "" {
@@ -54,6 +54,8 @@ func Hosts(ids iter.Seq[string], documents Lookup) (hosts []string) {
 	slices.Sort(hosts)
 	return hosts
 }
+
+func isListenerSetID(id string) bool { return strings.HasPrefix(id, "ListenerSet/") }
 
 // hostOf returns the host of the site that a ListenerSet, which may be nil, belongs to, or "".
 func (l Lookup) hostOf(set *document) string {

@@ -100,6 +100,32 @@ func TestHostsListsMainNames(t *testing.T) {
 	}
 }
 
+func TestLimitedSetReadsNoOtherSite(t *testing.T) {
+	f := newNamedSites(t)
+	long := "*." + strings.Repeat(strings.Repeat("a", 60)+".", 4) + "b.test" // the name of its documents is shortened
+	for _, host := range []string{"*.a.test", "x.a.test", ":8080", long, "wildcard.b.test", "other.test"} {
+		f.patch(host, plainSite)
+	}
+	f.patch("x.a.test", `{"alias": ["a.test"]}`)
+	f.add("ListenerSet", "own.a.test", `{"listeners":[{"hostname":"own.a.test"}]}`)
+	lookup := func(id string) []byte {
+		if strings.Contains(id, "other.test") {
+			t.Errorf("%s is read", id)
+		}
+		return f.stored[id]
+	}
+	for _, only := range []Only{
+		{"x.a.test"}, {"x.a.test", "*.a.test", "x.a.test"}, {"*.b.test"}, {long}, {":8080"},
+		{"a.test", "own.a.test", "wildcard.a.test", "missing.test"},
+	} {
+		want := slices.DeleteFunc(Hosts(maps.Keys(f.stored), f.lookup), func(host string) bool { return !only.covers(host) })
+		set, _ := Export("edge", maps.Keys(f.stored), lookup, only, func(string) State { return State{} })
+		if !slices.EqualFunc(set.Sites, want, func(e wire.SiteEntry, host string) bool { return e.Host == host }) {
+			t.Errorf("%q: got %+v, want %q", only, set.Sites, want)
+		}
+	}
+}
+
 func TestPortSiteAcceptsOnlyItsPort(t *testing.T) {
 	f := newNamedSites(t)
 	f.patch(":8080", `{"service": "web"}`)

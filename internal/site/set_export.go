@@ -14,7 +14,7 @@ import (
 func Export(fleet string, ids iter.Seq[string], documents Lookup, only Only, state func(host string) State) (wire.SiteSet, []wire.FieldError) {
 	e := &exporter{set: wire.SiteSet{Only: only, Sites: []wire.SiteEntry{}}}
 	var specs []*wire.SiteSpec
-	for _, host := range only.hosts(Hosts(ids, documents)) {
+	for _, host := range only.hosts(ids, documents) {
 		s := readOnlySite(host, documents)
 		known := state(host)
 		spec := s.read(known.Managed)

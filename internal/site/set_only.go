@@ -3,6 +3,8 @@ package site
 import (
 	"cmp"
 	"fmt"
+	"iter"
+	"maps"
 	"slices"
 	"strings"
 
@@ -50,9 +52,30 @@ func (o Only) outside(hosts []string) []string {
 	return slices.DeleteFunc(slices.Clone(hosts), o.covers)
 }
 
-// hosts returns the sorted hosts of the sites that are inside, out of those of a fleet.
-func (o Only) hosts(all []string) []string {
-	return slices.DeleteFunc(all, func(host string) bool { return !o.covers(host) })
+// hosts is like [Hosts] for the sites that are inside. The name of a site's ListenerSet follows from its
+// host, so the others are not decoded, and only a wildcard needs the IDs.
+func (o Only) hosts(ids iter.Seq[string], documents Lookup) []string {
+	if o == nil {
+		return Hosts(ids, documents)
+	}
+	candidates := map[string]bool{}
+	var suffixes []string
+	for _, item := range o {
+		if suffix, isWildcard := strings.CutPrefix(item, "*"); isWildcard {
+			suffixes = append(suffixes, suffix)
+		} else {
+			candidates[site{host: item}.id("ListenerSet")] = true
+		}
+	}
+	if suffixes != nil {
+		for id := range ids {
+			endsWith := func(suffix string) bool { return strings.HasSuffix(id, suffix) }
+			if isListenerSetID(id) && (mayBeShortened(id) || slices.ContainsFunc(suffixes, endsWith)) {
+				candidates[id] = true
+			}
+		}
+	}
+	return slices.DeleteFunc(Hosts(maps.Keys(candidates), documents), func(host string) bool { return !o.covers(host) })
 }
 
 // checkStoredAliases refuses a site, which may be nil, that also serves names outside.

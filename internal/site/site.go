@@ -18,6 +18,9 @@ const (
 	maxLabelValue = 63
 )
 
+// nameHashBytes is the size of the hash that ends a shortened name.
+const nameHashBytes = 8
+
 // Read returns the settings of a site, or nil if the fleet's documents do not have it. managed says
 // whether the tenant has a managed certificate that is named after the host.
 func Read(host string, documents Lookup, managed bool) *wire.SiteSpec {
@@ -112,8 +115,14 @@ func shorten(name string, limit int) string {
 		return name
 	}
 	sum := sha256.Sum256([]byte(name))
-	hash := "-" + hex.EncodeToString(sum[:8])
+	hash := "-" + hex.EncodeToString(sum[:nameHashBytes])
 	return strings.TrimRight(name[:limit-len(hash)], ".-") + hash
+}
+
+// mayBeShortened is true for every name from which [shorten] has removed the end, and for few others.
+func mayBeShortened(name string) bool {
+	hash := name[strings.LastIndexByte(name, '-')+1:]
+	return len(hash) == hex.EncodedLen(nameHashBytes)
 }
 
 // id returns the ID of the site's document of a kind.

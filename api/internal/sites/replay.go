@@ -2,7 +2,6 @@ package sites
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/internal/fleetstate"
@@ -89,7 +88,7 @@ func (x *siteSet) describeReplay(r *fsmpb.Result) {
 	}
 	if x.Prune {
 		documents := fleetstate.Documents(after.revision)
-		for _, host := range site.Hosts(maps.Keys(storedDocuments(before.revision)), fleetstate.Documents(before.revision)) {
+		for _, host := range site.Hosts(documentIDs(before.revision), fleetstate.Documents(before.revision)) {
 			if site.Read(host, documents, false) == nil {
 				hosts = append(hosts, host)
 			}

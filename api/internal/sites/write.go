@@ -3,6 +3,7 @@ package sites
 import (
 	"cmp"
 	"encoding/json"
+	"iter"
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/internal/certguard"
@@ -16,6 +17,7 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/site"
 )
 
@@ -68,6 +70,11 @@ func storedDocuments(rev *fsm.Revision) map[string][]byte {
 		stored[res.GetName()], _ = translation.Object(res) // the translation reports an error
 	}
 	return stored
+}
+
+// documentIDs yields the IDs of the documents of a revision, which may be nil.
+func documentIDs(rev *fsm.Revision) iter.Seq[string] {
+	return rest.MapSeq(rev.Resources(fsm.TypeDocument), (*fsmpb.Resource).GetName)
 }
 
 // documentsOf is like storedDocuments, but reads them on demand.
