@@ -55,22 +55,30 @@ type comparison struct {
 
 // Compare returns what changes from one revision to another. before may be nil.
 func Compare(before, after *fsm.Revision) Diff {
-	changes := changesBetween(before, after)
-	if len(changes) == 0 {
+	c, _ := compareChanged(before, after)
+	if c == nil {
 		return Diff{}
 	}
-	c := compare(before, after, changes, revision.FocusOn(before, after))
 	c.addPeers()
 	return c.result()
 }
 
 // CompareWithoutPeers is like [Compare], and saves the search for [Change.Peers].
 func CompareWithoutPeers(before, after *fsm.Revision) Diff {
-	changes := changesBetween(before, after)
-	if len(changes) == 0 {
+	c, _ := compareChanged(before, after)
+	if c == nil {
 		return Diff{}
 	}
-	return compare(before, after, changes, revision.FocusOn(before, after)).result()
+	return c.result()
+}
+
+// compareChanged compares the sites that may differ between two revisions. It returns nil if no resource does.
+func compareChanged(before, after *fsm.Revision) (*comparison, []*fsmpb.Change) {
+	changes := changesBetween(before, after)
+	if len(changes) == 0 {
+		return nil, nil
+	}
+	return compare(before, after, changes, revision.FocusOn(before, after)), changes
 }
 
 // ChangedRoutes returns the Changes and Renamed of [Compare], without peers. It may omit the rules that

@@ -56,11 +56,10 @@ func LostProtections(before, after *fsm.Revision) Losses {
 // CompareWithLosses returns the results of [Compare] and [LostProtections], and indexes the revisions
 // only once.
 func CompareWithLosses(before, after *fsm.Revision) (Diff, Losses) {
-	changes := changesBetween(before, after)
-	if len(changes) == 0 {
+	c, changes := compareChanged(before, after)
+	if c == nil {
 		return Diff{}, Losses{}
 	}
-	c := compare(before, after, changes, revision.FocusOn(before, after))
 	c.addPeers()
 	diff := c.result()
 	if !slices.ContainsFunc(changes, mayChangeProtection) {
