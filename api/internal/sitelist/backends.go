@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
 )
 
@@ -46,6 +48,52 @@ func (l *List) Backends(ctx context.Context, fleet explain.Fleet) func(cluster s
 		}
 		return b
 	}
+}
+
+// maxRedescribedClusters is the number of changed clusters up to which a list inherits from its predecessor.
+// After a larger change, the work waits until a request needs it.
+const maxRedescribedClusters = 256
+
+// inheritBackends takes over what the list of an earlier revision knows about the unchanged clusters, so
+// that the first search after a write describes only the others.
+func (l *List) inheritBackends(ctx context.Context, fleet explain.Fleet, earlier *List, earlierRevision *fsm.Revision) {
+	index := earlier.search.Load()
+	if index == nil { // no request has asked about all clusters
+		return
+	}
+	changes := fsm.DiffOfTypes(earlierRevision, fleet.Revision, func(url string) bool { return url == fsm.TypeCluster })
+	if len(changes) > maxRedescribedClusters {
+		return
+	}
+	changed := map[string]bool{}
+	for _, change := range changes {
+		changed[change.GetName()] = true
+	}
+	hasChanged := func(cluster string) bool {
+		primary, standby := generated.SplitStandby(cluster)
+		return changed[primary] || changed[standby]
+	}
+	for key, cached := range earlier.backends.Range {
+		if cluster, _ := key.(string); !hasChanged(cluster) {
+			l.backends.Store(key, cached)
+		}
+	}
+
+	b := newIndexBuilder(ctx, fleet, len(l.Sites))
+	b.text.Grow(len(index.text) + len(index.text)/16) // a few new sites must not double the buffer
+	i := 0
+	for _, site := range l.Sites {
+		for i < len(earlier.Sites) && earlier.Sites[i].Host < site.Host {
+			i++
+		}
+		hasSameClusters := i < len(earlier.Sites) && slices.Equal(earlier.Sites[i].Clusters, site.Clusters)
+		if hasSameClusters && !slices.ContainsFunc(site.Clusters, hasChanged) {
+			b.copySite(index, i)
+		} else {
+			b.addSite(site)
+		}
+	}
+	l.keepIndex(ctx, b)
 }
 
 // recording returns a fleet that appends each of its lookups to a list.

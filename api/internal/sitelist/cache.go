@@ -98,7 +98,11 @@ func (c *Cache) Get(ctx context.Context, tenant, name string, fleet explain.Flee
 	if err != nil {
 		return nil, err
 	}
-	e = entry{revision, &List{SiteList: list, comparisons: c.comparisons, revertible: map[uint64]bool{}}}
+	next := &List{SiteList: list, comparisons: c.comparisons, revertible: map[uint64]bool{}}
+	if earlier := e.revision.Value(); earlier != nil {
+		next.inheritBackends(ctx, fleet, e.list, earlier)
+	}
+	e = entry{revision, next}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.fleets.Remove(key)
