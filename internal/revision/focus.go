@@ -82,6 +82,10 @@ func (r *Reader) WithFocus(f *Focus) *Reader {
 	return r
 }
 
+// SkipChains makes the reader leave out the generated chains with one server name, in lower case, for
+// which skip returns true. The caller must know that the other chains do not depend on them.
+func (r *Reader) SkipChains(skip func(listener, serverName string) bool) { r.skipsChain = skip }
+
 // omitsHost reports whether a generated virtual host is left out.
 func (f *Focus) omitsHost(body []byte) bool {
 	if f == nil {
@@ -105,9 +109,13 @@ func isOfPortSite(host []byte) bool {
 }
 
 // withoutOmittedChains returns the stored body of a generated listener with only the chains to read.
-func (f *Focus) withoutOmittedChains(listener []byte) (out []byte) {
+func (r *Reader) withoutOmittedChains(name string, listener []byte) (out []byte) {
+	omits := func(serverName string) bool {
+		isSkipped := serverName != "" && r.skipsChain != nil && r.skipsChain(name, serverName)
+		return isSkipped || r.focus.Omits(serverName)
+	}
 	for number, field := range encoded.Fields(listener) {
-		if number != encoded.ListenerChains || !f.Omits(onlyServerName(encoded.First(field, number))) {
+		if number != encoded.ListenerChains || !omits(onlyServerName(encoded.First(field, number))) {
 			out = append(out, field...)
 		}
 	}

@@ -224,7 +224,7 @@ func (b *focusBuilder) scanChain(chain []byte) bool {
 			continue
 		}
 		host := Host{Body: body, Generated: true}
-		site := onlySite(host)
+		site := host.OnlySite()
 		isOmissible = isOmissible && site == serverName
 		b.hosts = append(b.hosts, siteHost{site, body})
 		if site == "" || affectsAll || usesCluster && b.mentionsCluster(body) {
@@ -254,21 +254,6 @@ func (b *focusBuilder) keepServerNames(chain []byte) {
 	for name := range encoded.Values(chain, encoded.ChainMatch, encoded.MatchServerNames) {
 		b.kept[strings.ToLower(string(name))] = true
 	}
-}
-
-// onlySite returns the name in a generated host's domains, or "" if it has several, or is part of a site :PORT.
-func onlySite(h Host) (site string) {
-	for domain := range h.Domains() {
-		name := names.Site(string(domain))
-		if site != "" && name != site {
-			return ""
-		}
-		site = name
-	}
-	if isOfPortSite(h.Body) {
-		return ""
-	}
-	return site
 }
 
 // onlyServerName returns "" unless a chain has exactly one server name.

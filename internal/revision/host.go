@@ -80,17 +80,29 @@ func (h Host) Clusters() (names [][]byte) {
 	return names
 }
 
+// HasMatcher reports whether a matcher tree selects the host's routes.
+func (h Host) HasMatcher() bool { return encoded.Last(h.Body, encoded.HostMatcher) != nil }
+
 // IsRepetition reports whether the host only repeats hostnames that another entrance serves. An HTTPS
 // listener of a Gateway either rejects the names of the others, or serves them for clients without SNI.
 // A site :PORT repeats its routes for the names that need the ACME challenge.
 func (h Host) IsRepetition() bool {
-	if string(encoded.Last(h.Body, encoded.HostName)) == generated.MisdirectedHost {
+	if isMisdirected(h.Body) {
 		return true
 	}
 	if h.PortSite() != "" {
 		return string(encoded.Last(h.Body, encoded.HostDomains)) != "*"
 	}
+	return h.IsShadowed()
+}
+
+// IsShadowed reports whether the host is a repetition only because another entrance has a chain for
+// one of its names.
+func (h Host) IsShadowed() bool {
 	if h.entrance == nil || len(h.entrance.otherNames) == 0 {
+		return false
+	}
+	if isMisdirected(h.Body) || h.PortSite() != "" {
 		return false
 	}
 	for domain := range h.Domains() {

@@ -17,3 +17,19 @@ func (h Host) PortSite() string {
 	}
 	return generated.PortSite(h.Name())
 }
+
+// OnlySite returns the name in a generated host's domains. It returns "" for a host that has several
+// names, is part of a site :PORT, or is not generated.
+func (h Host) OnlySite() (site string) {
+	if !h.Generated || isOfPortSite(h.Body) {
+		return ""
+	}
+	for domain := range h.Domains() {
+		name := names.Site(string(domain))
+		if site != "" && name != site {
+			return ""
+		}
+		site = name
+	}
+	return site
+}

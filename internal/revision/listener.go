@@ -57,8 +57,8 @@ func (r *Reader) Listeners() iter.Seq[*Listener] {
 // Listener reads one of the revision's listeners, in the form of [ListenerBody].
 func (r *Reader) Listener(res *fsmpb.Resource) *Listener {
 	l := &Listener{Name: res.GetName(), Generated: r.revision.IsGenerated(res.GetName()), Settings: &listenerv3.Listener{}}
-	if l.Generated && r.focus != nil {
-		res = &fsmpb.Resource{Name: l.Name, Body: r.focus.withoutOmittedChains(res.GetBody())}
+	if l.Generated && (r.focus != nil || r.skipsChain != nil) {
+		res = &fsmpb.Resource{Name: l.Name, Body: r.withoutOmittedChains(l.Name, res.GetBody())}
 	}
 	body := ListenerBody(r.revision, res)
 	if !r.mayScan(body) {

@@ -47,6 +47,8 @@ type Reader struct {
 	err      error
 	// focus is nil unless the reader skips sites.
 	focus *Focus
+	// skipsChain is nil unless [Reader.SkipChains] has set it.
+	skipsChain func(listener, serverName string) bool
 	// ourSource is the latest encoded ConfigSource that [Reader.fromUs] has accepted, or nil. Thousands of
 	// filter chains have the same one.
 	ourSource []byte

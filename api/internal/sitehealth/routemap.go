@@ -49,7 +49,7 @@ func (s *Service) getRouteMap(c *rest.Call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := explain.Map(c.Ctx, fleetstate.ExplainableFor(c, st, c.Param("fleet"), rev), query)
+	out, err := s.routeMap(c, st, rev, query)
 	if err == nil && c.Query.Has("window") {
 		err = s.addRouteTraffic(c, st, &out)
 	}
@@ -63,6 +63,22 @@ func (s *Service) getRouteMap(c *rest.Call, st *fsm.State) (any, error) {
 		out.Next = p.Cursor(strconv.Itoa(end))
 	}
 	return out, err
+}
+
+// routeMap uses the cached list of sites if that saves work. Only a fleet's latest revision has one.
+func (s *Service) routeMap(c *rest.Call, st *fsm.State, rev *fsm.Revision, query explain.MapQuery) (wire.RouteMap, error) {
+	tenant, name := c.Param("tenant"), c.Param("fleet")
+	fleet := fleetstate.ExplainableFor(c, st, name, rev)
+	latest, _ := st.Revision(tenant, name, 0)
+	hasList := rev == latest && rev.HasDocuments()
+	if !hasList || !query.CanSkipSites() {
+		return explain.Map(c.Ctx, fleet, query)
+	}
+	list, err := s.deps.SiteLists.Get(c.Ctx, tenant, name, fleet)
+	if err != nil {
+		return wire.RouteMap{}, err
+	}
+	return list.Map(c.Ctx, fleet, query, list.BackendProblems(c.Ctx, fleet))
 }
 
 // addRouteTraffic adds the figures of each route that has statistics.

@@ -74,8 +74,11 @@ type mapper struct {
 
 	// sites is nil, except in a call of Sites. Virtual hosts are then added to it instead of to the map.
 	sites map[string]*Site
-	// streams is filled only in a call of Sites.
+	// streams and tally are filled only in a call of Sites.
 	streams []*Stream
+	tally   *tally
+	// ordinary is nil unless the map skips sites; see [SiteList.Map].
+	ordinary *ordinarySites
 }
 
 // rankedRows has the rows of one rank that may be on the page, in the order of the configuration.
@@ -98,11 +101,12 @@ const (
 //
 // A page ends early if it would exceed [wire.MaxPageBytes].
 func Map(ctx context.Context, fleet Fleet, query MapQuery) (wire.RouteMap, error) {
-	m, offset := newMapper(ctx, fleet, query), query.Offset
+	m := newMapper(ctx, fleet, query)
 	if fleet.Revision == nil {
 		return m.out, nil
 	}
 	m.out.Revision = fleet.Revision.Info.GetRevision()
+	offset := query.Offset
 	if offset > maxKeptOffset {
 		counter := newMapper(ctx, fleet, query)
 		if err := counter.addListeners(); err != nil {
@@ -114,7 +118,12 @@ func Map(ctx context.Context, fleet Fleet, query MapQuery) (wire.RouteMap, error
 		}
 		offset = 0
 	}
-	m.keep = offset + query.Limit
+	return m.page(offset)
+}
+
+// page returns the page that starts at an offset within the rows that no rank skips.
+func (m *mapper) page(offset int) (wire.RouteMap, error) {
+	m.keep = offset + m.query.Limit
 	if err := m.addListeners(); err != nil {
 		return m.out, err
 	}

@@ -37,8 +37,9 @@ type entrance struct {
 	err error
 	// unmatched has the search words that are in none of the server names.
 	unmatched []string
-	// gates describes each filter chain. It is set only for Sites.
-	gates map[*revision.Chain]*gate
+	// gates describes each filter chain, and secrets has those of the first. They are set only for Sites.
+	gates   map[*revision.Chain]*gate
+	secrets []string
 }
 
 // entranceKey returns the key of the selected filter chain's entrance.
@@ -72,7 +73,7 @@ func (m *mapper) addListener(l *revision.Listener) {
 		return
 	}
 	for _, source := range m.reader.Entrances(l) {
-		if m.isForOtherSites(source) {
+		if m.isForOtherSites(source) || m.skipsEntrance(source) {
 			continue
 		}
 		in := m.describeChain(source, source.Chains[0])
@@ -83,6 +84,7 @@ func (m *mapper) addListener(l *revision.Listener) {
 			return
 		}
 		m.addEntrance(in)
+		m.tally.endEntrance(source)
 	}
 }
 
@@ -148,6 +150,7 @@ func (m *mapper) describeChain(source *revision.Entrance, chain *revision.Chain)
 	}
 	if m.sites != nil {
 		in.gates = map[*revision.Chain]*gate{chain: m.newGate(settings)}
+		in.secrets = requestedSecrets(settings.TLS.GetCommonTlsContext())
 	}
 	return in
 }
@@ -291,6 +294,8 @@ func (m *mapper) addTable(in *entrance, table *revision.Table) {
 		found = true
 		switch {
 		case m.isOtherSite(host):
+		case m.ordinary.hasHost(host):
+			m.addOrdinaryHost(in, config, host)
 		case host.Resource != "":
 			m.addVirtualHost(onDemand, config, host)
 		default:
@@ -312,6 +317,7 @@ func (m *mapper) addVirtualHost(in *entrance, config routeConfig, source revisio
 	}
 	h := m.host(in, v.VirtualHost, v.GetDomains())
 	h.portSite = source.PortSite()
+	m.tally.addHost(in, source)
 	// Listing repetitions would show every hostname twice.
 	if source.IsRepetition() && h.ID != m.pinnedHost {
 		return
@@ -356,6 +362,7 @@ func (m *mapper) addEnd(in *entrance, route wire.MappedRoute) {
 	h := m.host(in, nil, in.serverNames)
 	if m.sites != nil {
 		m.addStream(in, h, route)
+		m.tally.addEnd()
 	}
 	m.add(h, []wire.MappedRoute{route})
 }

@@ -70,6 +70,8 @@ type Site struct {
 
 	// bytes is the site's share of [SiteList.Bytes].
 	bytes int
+	// share is the site's part of the route map.
+	share mapShare
 	// otherURLs do not forward requests. They are usually redirects to one of URLs.
 	otherURLs, otherRouteConfigs []string
 	// clientCAs has an item for each of Listeners, and otherClientCAs for each of OtherListeners. The item
@@ -79,11 +81,15 @@ type Site struct {
 
 // Find returns the one site with a host, or none.
 func (l *SiteList) Find(host string) []*Site {
-	i, ok := slices.BinarySearchFunc(l.Sites, host, func(s *Site, host string) int { return cmp.Compare(s.Host, host) })
+	i, ok := l.position(host)
 	if !ok {
 		return nil
 	}
 	return l.Sites[i : i+1]
+}
+
+func (l *SiteList) position(host string) (int, bool) {
+	return slices.BinarySearchFunc(l.Sites, host, func(s *Site, host string) int { return strings.Compare(s.Host, host) })
 }
 
 // Sites lists the sites of a fleet. It visits the same virtual hosts as [Map].
@@ -138,12 +144,14 @@ func sitesIn(ctx context.Context, fleet Fleet, focus *revision.Focus) (*SiteList
 	m := newMapper(ctx, fleet, MapQuery{})
 	m.reader.WithFocus(focus)
 	m.sites = map[string]*Site{}
+	m.tally = newTally()
 	if err := m.addListeners(); err != nil {
 		return nil, err
 	}
 	list := &SiteList{Streams: m.streams, Truncated: m.out.Truncated, Bytes: m.bytes}
 	for _, host := range slices.Sorted(maps.Keys(m.sites)) {
 		m.sites[host].finish()
+		m.sites[host].share = m.tally.shareOf(m.sites[host])
 		list.Sites = append(list.Sites, m.sites[host])
 	}
 	return list, nil
@@ -201,6 +209,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, sourc
 			sources[id] = true
 			cost += len(id)
 		}
+		m.tally.addRoute(route, described)
 		if route.GetRoute() != nil {
 			rule := siteRule(m.describeRoute(previous, route, i, described), routeMetrics(v, route))
 			rules, cost = append(rules, rule), cost+ruleBytes+clusterBytes*len(rule.Clusters)

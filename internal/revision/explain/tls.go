@@ -32,22 +32,29 @@ func (e *evaluation) handshake(socket *corev3.TransportSocket) (bool, error) {
 
 // checkSecrets warns of the secrets in a TLS context that proxies request but do not receive or accept.
 func (e *evaluation) checkSecrets(config *tlsv3.CommonTlsContext, consequence string) {
-	secrets := append([]*tlsv3.SdsSecretConfig{
-		config.GetValidationContextSdsSecretConfig(),
-		config.GetCombinedValidationContext().GetValidationContextSdsSecretConfig(),
-	}, config.GetTlsCertificateSdsSecretConfigs()...)
 	var missing []string
-	for _, secret := range secrets {
-		if !revision.FromUs(secret.GetSdsConfig()) {
-			continue
-		}
-		if e.fleet.HasSecret(secret.GetName()) {
-			e.checkDiscrepancy(fsm.TypeSecret, secret.GetName())
+	for _, name := range requestedSecrets(config) {
+		if e.fleet.HasSecret(name) {
+			e.checkDiscrepancy(fsm.TypeSecret, name)
 		} else {
-			missing = append(missing, secret.GetName())
+			missing = append(missing, name)
 		}
 	}
 	if len(missing) > 0 {
 		e.warn("secret %s is missing or not available to this fleet, so %s", list(missing), consequence)
 	}
+}
+
+// requestedSecrets returns the secrets in a TLS context that proxies request from this control plane.
+func requestedSecrets(config *tlsv3.CommonTlsContext) (names []string) {
+	secrets := append([]*tlsv3.SdsSecretConfig{
+		config.GetValidationContextSdsSecretConfig(),
+		config.GetCombinedValidationContext().GetValidationContextSdsSecretConfig(),
+	}, config.GetTlsCertificateSdsSecretConfigs()...)
+	for _, secret := range secrets {
+		if revision.FromUs(secret.GetSdsConfig()) {
+			names = append(names, secret.GetName())
+		}
+	}
+	return names
 }

@@ -129,6 +129,15 @@ func checkFocus(t *testing.T, before, after *fsm.Revision) {
 	}
 	got.Bytes = want.Bytes
 	same("SitesAfter", got, want)
+	page := explain.MapQuery{Offset: 2, Limit: 5}
+	fleet := fleetOf(after)
+	describe := explain.Backends(t.Context(), fleet)
+	hasProblem := func(cluster string) bool { return describe(cluster).Problem != "" }
+	gotPage, err := got.Map(t.Context(), fleet, page, func(i int) bool { return slices.ContainsFunc(got.Sites[i].Clusters, hasProblem) })
+	must(t, err)
+	wantPage, err := explain.Map(t.Context(), fleet, page)
+	must(t, err)
+	same("SiteList.Map", gotPage, wantPage)
 
 	// Probe planning and the certificate guard rely only on these promises.
 	checkPromises(t, before, after, revision.FocusOn(before, after), true)
