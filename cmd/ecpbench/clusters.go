@@ -150,6 +150,7 @@ type ClusterSetup struct {
 	// Of sites and site-api.
 	OneNode bool   `json:"one_node,omitempty"`
 	Fleet   string `json:"fleet,omitempty"`
+	Direct  bool   `json:"direct,omitempty"` // through REST instead of ecpctl
 	// Of cluster, which also sets Proxies and Instances.
 	Nodes         int `json:"nodes,omitempty"`
 	FleetProxies  int `json:"fleet_proxies,omitempty"`
@@ -180,6 +181,7 @@ func (s *ClusterSetup) head(text *strings.Builder) {
 		format string
 		value  any
 	}{
+		{s.Direct, ", changes through %s", "REST"},
 		{s.Fleet != "", ", a %s fleet", s.Fleet},
 		{s.Services > 0, ", %d services", s.Services},
 		{s.Services > 0, " of %d endpoints", s.Instances},

@@ -94,7 +94,7 @@ It needs a checkout, from which it installs the other servers; installing nginx 
 		if o.release != "" {
 			o.proxies = slices.Insert(o.proxies, 0, release)
 		}
-		return a.measureClusters(cmd.Context(), "sites", &o.clusterOptions, ClusterSetup{OneNode: true}, o.measure)
+		return a.measureClusters(cmd.Context(), "sites", &o.clusterOptions, ClusterSetup{OneNode: true, Direct: o.direct}, o.measure)
 	}
 	return cmd
 }
