@@ -12,28 +12,31 @@ import (
 	"github.com/org/envoy-control-plane/internal/wait"
 )
 
-const (
-	// maxTurn is how long the leader lets a node keep a fleet's turn. A node that hangs delays the writers
-	// on other nodes by that much.
-	maxTurn = 4 * fleetturn.Slice
-	// maxTurnWait is how long a node waits for its turn, before it writes without one.
-	maxTurnWait = 2 * maxTurn
-)
+// maxTurn is how long the leader lets a node keep a fleet's turn. A node that hangs delays the writers on
+// other nodes by that much.
+const maxTurn = 4 * fleetturn.Slice
 
 // TakeTurn is a [fleetturn.Source]. The turn includes a read index, so it costs no extra round trip.
 func (n *Node) TakeTurn(ctx context.Context, fleet fleetturn.Fleet) fleetturn.Turn {
 	leader := n.leaderServer()
-	if leader == "" || n.Unconfirmed() { // a node that lags would spend its turn catching up
+	if leader == "" || n.Unconfirmed() {
 		return fleetturn.Turn{End: func() {}}
 	}
 	// The turn outlives this call, and may pass to the next request.
 	held, end := context.WithCancel(context.WithoutCancel(ctx))
-	waiting, stopWaiting := context.WithTimeout(ctx, maxTurnWait)
+	others := len(n.serverIDs(n.rt.Load())) - 1
+	waiting, stopWaiting := context.WithTimeout(ctx, time.Duration(others)*maxTurn+fleetturn.Slice)
 	defer stopWaiting()
 	defer context.AfterFunc(waiting, end)()
 	defer time.AfterFunc(slowRead, func() { n.awaitLeaderChange(waiting, leader, stopWaiting) }).Stop()
 
 	index, err := n.askForTurn(held, leader, fleet)
+	if err == nil {
+		// A node that is slow to apply entries must not spend the others' time on that.
+		catchingUp, cancel := context.WithTimeout(ctx, fleetturn.Slice)
+		defer cancel()
+		_, err = n.machine.wait(catchingUp, index)
+	}
 	if err != nil {
 		end()
 		n.log.Debug("writing without the fleet's turn", "tenant", fleet.Tenant, "fleet", fleet.Name, "error", err)

@@ -57,8 +57,25 @@ func TestTurns(t *testing.T) {
 		w.drop(0, 2)
 		lost, waited := take(2, "edge")
 		lost.End()
-		if lost.Index != 0 || waited >= maxTurnWait {
+		if lost.Index != 0 || waited >= 2*maxTurn {
 			t.Errorf("without a leader, the node got index %d after %s", lost.Index, waited)
+		}
+	})
+}
+
+func TestALaggingNodeGivesUpItsTurn(t *testing.T) {
+	simulated(t, func(t *testing.T) {
+		c := newAccessCluster(t)
+		defer c.lag(t)()
+		propose(t, c.leader, "not-applied-by-the-follower")
+		fleet := fleetturn.Fleet{Tenant: "default", Name: "edge"}
+		began := time.Now()
+		lagging := c.follower.TakeTurn(t.Context(), fleet)
+		defer lagging.End()
+		next := c.leader.TakeTurn(t.Context(), fleet)
+		defer next.End()
+		if waited := time.Since(began); lagging.Index == 0 || next.Index == 0 || waited >= maxTurn {
+			t.Errorf("the nodes got the indexes %d and %d after %s", lagging.Index, next.Index, waited)
 		}
 	})
 }

@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"testing"
 
@@ -34,4 +35,40 @@ func TestTranslatedWritesTakeTheFleetsTurn(t *testing.T) {
 	wantTurns("a dry run", 0)
 	r.put("/api/v1/tenants/default/endpoints/blog", `{}`).is(201)
 	wantTurns("endpoints", 0)
+}
+
+func TestOutdatedWritesAskForATurn(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		path, body string
+		// The rival writes before each proposal, until the node has asked for this many turns.
+		turns int32
+	}{
+		"a translation whose turn has expired": {changePath, withDocuments("", httpRoute("blog", toWeb)), 2},
+		"a rollback":                           {fleetPath + "/rollback", `{"to":1}`, 1},
+	} {
+		r := newShop(t, plainListener)
+		var turns, rivals atomic.Int32
+		rival := func() {
+			if n := rivals.Add(1); turns.Load() < c.turns && n < 20 {
+				r.post(changePath, withDocuments(`"strategy":"now",`, httpRoute("rival", redirectTo(n)))).is(201)
+			}
+		}
+		slow := newRigOn(t, newNode(r.ledger), withEnvoy, func(o *rig, _ *api.Config, d *api.Deps) {
+			d.Cluster = overtaken{o.node, rival}
+			d.Turns = func(context.Context, fleetturn.Fleet) fleetturn.Turn {
+				turns.Add(1)
+				return fleetturn.Turn{End: func() {}}
+			}
+		})
+		slow.post(c.path, c.body).is(201)
+		if turns.Load() != c.turns {
+			t.Errorf("%s took %d turns in %d attempts, want %d", name, turns.Load(), rivals.Load(), c.turns)
+		}
+	}
+}
+
+// redirectTo returns a rule that redirects to a port.
+func redirectTo(port int32) string {
+	return fmt.Sprintf(`{"filters":[{"type":"RequestRedirect","requestRedirect":{"port":%d}}]}`, port)
 }

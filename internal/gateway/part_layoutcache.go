@@ -15,7 +15,7 @@ const minSplitDocuments = 100
 
 // splitsEveryFleet is set by the linker in the programs that the soak tests, because most of its fleets are
 // small. See internal/tools/soak.mk.
-var splitsEveryFleet string
+var splitsEveryFleet string //nolint:gochecknoglobals // the linker sets it
 
 // layoutCache has the layout of the last translation, and what it was derived from.
 type layoutCache struct {
