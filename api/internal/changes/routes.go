@@ -61,7 +61,7 @@ func (s *Service) Routes() []rest.Route {
 		{
 			Method: http.MethodPost, Pattern: rest.FleetPath + "/rollout/retry", Operation: "retryRollout",
 			Role: rest.Operator, Scope: rest.ScopeFleet,
-			Query: []string{"revision"}, Handle: s.control(fsmpb.ControlRollout_RETRY),
+			Query: []string{"revision", "expect_revision"}, Handle: s.control(fsmpb.ControlRollout_RETRY),
 		},
 	}
 }
