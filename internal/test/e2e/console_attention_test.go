@@ -88,18 +88,20 @@ func TestConsoleAnnouncesProblems(t *testing.T) {
 	b.does("report one failing site, and a proxy that keeps restarting", `(() => {
 		const real = {fetch, setTimeout};
 		window.failing = ["shop.test"];
+		window.alarms = ["the archive is behind"];
 		const problem = (subject) => ({code: "SiteFailing", severity: "critical", tenant: "default", fleet: "edge", subject,
 			cause: "connection refused", next: "ecpctl sites " + subject});
 		const proxy = (id, status, restarting) => ({id, fleet: "edge", status, sync: "synced", streams: [], restarting});
 		const responses = {
 			"/v1/status?": () => ({problems: failing.map(problem), notes: [], checked: {nodes: 1, proxies: 2, sites: 6}}),
+			"/cluster/archive": () => ({alarms}),
 			"/proxies?": () => ({items: [proxy("a", "connected", true), proxy("b", "disconnected", true), proxy("c", "connected")]}),
 		};
 		window.fetch = (url, init) => {
 			const part = Object.keys(responses).find((part) => url.includes(part));
 			return part ? Promise.resolve(Response.json(responses[part]())) : real.fetch.call(window, url, init);
 		};
-		window.setTimeout = (f, ms) => real.setTimeout.call(window, f, ms === 10000 ? 200 : ms);
+		window.setTimeout = (f, ms) => real.setTimeout.call(window, f, ms === 10000 || ms === 5000 ? 200 : ms);
 		return "";
 	})()`)
 	b.press("Overview")
@@ -125,6 +127,12 @@ func TestConsoleAnnouncesProblems(t *testing.T) {
 	b.shows("tbody tr:nth-child(1)", "synced keeps restarting")
 	b.shows("tbody tr:nth-child(2)", "disconnected keeps restarting")
 	b.shows("tbody tr:nth-child(3)", "synced –")
+
+	t.Log("The archive's alarm ends without an event.")
+	b.press("Cluster")
+	b.sees("the archive is behind")
+	b.does("let the archive recover", `alarms = [], ""`)
+	b.lacks("the archive is behind")
 }
 
 // TestConsoleLiveLists sorts sites, pauses the failed requests, and finds both in the Overview's chart.

@@ -5,6 +5,8 @@ package e2e
 import (
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strconv"
 	"testing"
 
@@ -80,6 +82,10 @@ func TestConsoleEditing(t *testing.T) {
 	p.keepDialogOpen()
 	p.keepUnsavedEdits()
 	p.loseResponse()
+	p.loseAllResponses()
+	p.leaveSlowApply()
+	p.forceOpening()
+	p.startMaintenanceWithColleague()
 	p.editEndpoints()
 	p.correctRejectedSite()
 }
@@ -153,4 +159,31 @@ func (p *editedSite) editResourceWithColleague() {
 	p.sees("Edit configuration")
 	p.goTo("fleets/edge/change?edit=cluster/raw")
 	p.hasValue("textarea", "4s")
+}
+
+// startMaintenanceWithColleague needs a site with a login, and leaves it as it was.
+func (p *editedSite) startMaintenanceWithColleague() {
+	p.goTo("sites/edge/" + shopHost)
+	p.press("Start maintenance")
+	p.paste("[name=maintenance]", "My page")
+	p.sees("changed object")
+	theirs := filepath.Join(p.t.TempDir(), "page.html")
+	if err := os.WriteFile(theirs, []byte("Their page"), 0o600); err != nil {
+		p.t.Fatal(err)
+	}
+	p.cluster.ecpctl(0, "", "expose", shopHost, "--maintenance", theirs, "--wait")
+	p.sees("This site is in maintenance") // behind the dialog
+	p.press("Start")
+	p.shows("dialog [aria-label=Conflict]", "Their change .*Their page.* Your change .*My page")
+	p.picture("console-conflict-maintenance")
+	p.press("Continue with mine")
+	p.press("Start")
+	p.lacks("Start the maintenance")
+
+	p.t.Log("The login comes before the maintenance page, as the text says.")
+	p.sees("503, once they have passed any login or allow list")
+	p.responds(http.StatusUnauthorized)
+	p.cluster.ecpctl(0, "", "expose", shopHost, "--without", "basic-auth")
+	p.responds(http.StatusServiceUnavailable)
+	p.cluster.ecpctl(0, "", "expose", shopHost, "--without", "maintenance", "--basic-auth-user", "ann")
 }

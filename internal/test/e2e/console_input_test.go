@@ -73,16 +73,12 @@ func (p *editedSite) keepUnsavedEdits() {
 
 // loseResponse applies the edit of keepUnsavedEdits.
 func (p *editedSite) loseResponse() {
-	p.does("lose the first response to Apply", `(() => {
-		const real = fetch;
-		window.fetch = async (url, init) => {
-			const response = await real(url, init);
-			if (init.method !== "PATCH" || url.includes("dry_run")) return response;
-			window.fetch = real;
-			throw new TypeError("the connection was reset");
-		};
-		return "";
-	})()`)
+	p.intercept("lose the first response to Apply", `async (url, init) => {
+		const response = await real(url, init);
+		if (!isWrite(url, init)) return response;
+		restore();
+		throw new TypeError("the connection was reset");
+	}`)
 	asked := p.questions.Load()
 	p.press("Apply")
 	p.focusIsOn("^The new passwords were lost$")
@@ -110,6 +106,12 @@ func (p *editedSite) correctRejectedSite() {
 	p.sees("Your change to fleet edge was rolled back", "Envoy rejected its rollout", "Address already in use")
 	p.accessible()
 	p.picture("console-rejected-site")
+
+	p.t.Log("A later write does not displace the outcome.")
+	p.goTo("sites/edge/" + shopHost + "/edit")
+	p.paste("[name=idle_timeout]", "5h")
+	p.press("Apply")
+	p.shows(".settings", "Idle timeout 5h")
 	p.press("Edit my input")
 	p.hasValue("[name=targets]", p.backend)
 	p.paste("[name=host]", fmt.Sprint(":", freePorts(p.t, 1)[0]))

@@ -46,6 +46,8 @@ func TestConsoleRollout(t *testing.T) {
 	p.refuseUndo()
 	p.promoteAndAbort()
 	p.undo()
+	p.passPausedRollout()
+	p.showUnfinishedUndos()
 	p.loseProxies()
 }
 
@@ -214,23 +216,23 @@ func (p *rolloutPage) undo() {
 	p.wantFocus("Revision 9 (previous: 8)")
 }
 
-// loseProxies kills each proxy that accepts revision 10.
+// loseProxies kills each proxy that accepts revision 16.
 func (p *rolloutPage) loseProxies() {
 	p.change(`{"steps": [{"proxies": 1, "bake": "1h"}, {"percent": 100}], "timeout": "2s"}`, "fatal")
 	testkit.Until(p.t, "the rollback", func() bool {
 		var proxies struct{ Items []wire.Proxy }
 		_ = get(p.cluster.urls[0]+"/api/v1/tenants/default/proxies", &proxies) // the next attempt repeats it
 		for _, proxy := range proxies.Items {
-			if proxy.Revision == 10 {
+			if proxy.Revision == 16 {
 				p.envoys[proxy.ID].Kill()
 			}
 		}
 		return p.rollout().State == wire.RolloutDegraded
 	})
-	p.sees("lost: proxies disconnected", "Lost proxies\n"+strings.Join(p.rollout().Lost, ", "), "Reverted\nrevision 10")
+	p.sees("lost: proxies disconnected", "Lost proxies\n"+strings.Join(p.rollout().Lost, ", "), "Reverted\nrevision 16")
 	p.does("keep markup as text", `document.querySelector("main img")?.outerHTML ?? ""`)
 	p.accessible()
 	p.picture("console-lost")
-	p.press("revision 10")
+	p.press("revision 16")
 	p.sees("added cluster fatal")
 }

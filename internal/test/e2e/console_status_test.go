@@ -28,6 +28,7 @@ func TestConsoleProblems(t *testing.T) {
 			r.URL.RawQuery += "&ignore=DiskSpaceLow" // the test cannot choose how full its machine's disk is
 		}
 		hang.RUnlock()
+		r.Header.Del("Accept-Encoding") // the check against the OpenAPI document cannot decode zstd
 		relay.ServeHTTP(w, r)
 	}))
 	t.Cleanup(front.Close)
@@ -40,6 +41,15 @@ func TestConsoleProblems(t *testing.T) {
 	b.sees("This node is not responding", "Status unknown")
 	resume()
 	b.lacks("is not responding")
+
+	// As after a restart, nothing is known about the site yet.
+	c.ecpctl(0, "", "expose", "blog.test", "127.0.0.1:8080", "--no-tls", "--fleet", "edge")
+	b.press("Sites")
+	b.sees("blog.test", "No site has been checked")
+	b.picture("console-unchecked")
+	b.press("Overview")
+	b.hasTitle("Overview")
+	b.sees("No site has been checked")
 
 	// The site is failing, but that is no problem in a fleet without proxies.
 	put(t, c.urls[0]+"/api/v1/tenants/default/endpoints/web", `{"endpoints": []}`)

@@ -5,6 +5,7 @@ package e2e
 import (
 	"fmt"
 	"net/http"
+	"strings"
 )
 
 // pressByKey activates a button with the keyboard, once it is enabled.
@@ -27,7 +28,12 @@ func (p *editedSite) editEndpoints() {
 	p.goTo("services/web")
 	p.press("Edit endpoints")
 	p.hasValue("textarea", "port_value")
+	p.paste("textarea", strings.Replace(fmt.Sprintf(assignment, 1), "127.0.0.1", "localhost", 1))
+	p.sees("Envoy would reject these endpoints")
+	p.tick("force")
+	p.shows("[aria-label=Preview]", "localhost")
 	p.paste("textarea", fmt.Sprintf(assignment, 1))
+	p.lacks("Force this change")
 	p.pressByKey("Apply")
 	p.sees("Nothing was saved", deadBackend)
 	p.focusIsOn("^Apply$")

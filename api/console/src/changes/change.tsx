@@ -1,6 +1,6 @@
 // The editor page: enter documents and resources, preview the change, and apply it.
 import type { ComponentChildren } from "preact";
-import { useEffect, useMemo, useState } from "preact/hooks";
+import { useMemo, useRef, useState } from "preact/hooks";
 import { get, path, Problem, query, send } from "../client/api";
 import { useData } from "../client/live";
 import { type ChangeSet, changeSet } from "./changeset";
@@ -8,33 +8,21 @@ import { Conflict, useBase } from "./conflict";
 import { allChanges, writtenChanges } from "../components/diff";
 import { Editor } from "../components/editor";
 import { clusterExample, routeExample } from "./examples";
-import { isProbeRefusal, useProbedWrite } from "../components/findings";
 import { draftOrigins, ifKept } from "./origins";
+import { refusals } from "./reasons";
+import { Question, Refusal } from "./refusal";
 import { ChangeSummary, Reach } from "./summary";
 import { useFollowedWrite } from "./undone";
-import { Button, Command, Trouble, useTitle, word } from "../components/parts";
+import { type Overrides, sendDryRun, useWrite } from "./write";
+import { Command, Trouble, useTitle, word } from "../components/parts";
 import { goAfterSave, link, parameters } from "../client/route";
 import { useUnsaved } from "../client/unsaved";
 import type { GatewayDocument } from "../fleets/document";
 import type { Changed, FieldError, Resource } from "../wire";
 import { toYAML } from "../components/yaml";
 
-/** Refusals that somebody who knows better may pass. */
-export const passable = [
-  "in_use",
-  "provider_moved",
-  "rejected_before",
-  "unusable_certificate",
-  "unusable_endpoints",
-  "unusable_secret",
-  "would_empty",
-  "would_grow",
-  "would_open",
-  "would_shrink",
-];
-
 /** The result of a dry run. Its line numbers refer to the change set that was sent. */
-interface Trial { of?: string; set?: ChangeSet; changed?: Changed; error?: unknown }
+interface Trial { set: ChangeSet; changed?: Changed; error?: unknown }
 
 export function ChangePage({ tenant, fleet }: { tenant: string; fleet: string }) {
   useTitle("Edit " + fleet);
@@ -61,47 +49,50 @@ function ChangeForm({ tenant, fleet, loaded, reload }: {
   const [message, setMessage] = useState(restored?.message ?? "");
   useUnsaved(text !== initial || !!message);
   const [strategy, setStrategy] = useState("");
-  const [force, setForce] = useState(false);
-  const [round, setRound] = useState(0);
-  const [trial, setTrial] = useState<Trial>({});
   const removal = remove?.type === "document" ? { delete_documents: [remove.name] } : { delete: remove && [remove] };
   const rest = { ...removal, retranslate: retranslate || undefined, strategy: strategy || undefined };
   const set = useMemo(() => changeSet(text, rest), [text, strategy]);
   const body = text.trim() || remove || retranslate ? set.yaml || "{}" : ""; // a text may have only comments
-  const forced = force ? "force=true" : "";
 
   // The check follows the dry run, so it covers all changes up to the revision that Apply expects.
-  const dryRun = () => send<Changed>("POST", `${base}/changes?dry_run=true&content=true&${forced}`, body).finally(edited.check);
-  const attempt = `${round} ${edited.conflicts} ${forced} ${body}`;
-  useEffect(() => {
-    if (!body || edited.conflicts) { setTrial({}); return; }
-    let wanted = true;
-    const settle = (result: Trial) => { if (wanted) setTrial({ of: attempt, set, ...result }); };
-    const timer = setTimeout(() => {
-      dryRun().then((changed) => settle({ changed }), (error) => settle({ error }));
-    }, 400);
-    return () => { wanted = false; clearTimeout(timer); };
-  }, [attempt]);
-
-  const { changed, error } = trial;
-  const problem = error instanceof Problem ? error : undefined;
-  const mistakes = problem && trial.set ? located(problem, trial.set) : [];
-  const previewed = !!changed && trial.of === attempt;
-  const { apply, question } = useProbedWrite(`${forced} ${body}`, previewed, async (probe) => {
-    const write = ({ revision }: Changed) => {
-      const { yaml } = changeSet(text, { ...rest, message: message || undefined, expect_revision: revision });
-      return send<Changed>("POST", query(base + "/changes", { force, probe }), yaml);
-    };
-    // An override applies only to what its user saw, and a newer revision can add to the harm.
-    const overrides = force || probe === "off";
-    const done = await (overrides ? write(changed!) : writeAsPreviewed(changed!, write, dryRun)).catch((e) => {
-      if (!isProbeRefusal(e)) setRound(round + 1); // somebody else may have changed the fleet
-      throw e;
-    });
-    follow(fleet, done, { base: edited.value, text, message });
-    goAfterSave(link(tenant, "fleets", fleet));
-    return done.notices;
+  const dryRun = (overrides: Overrides) => {
+    const url = query(base + "/changes", { dry_run: true, content: true, ...overrides });
+    return sendDryRun<Changed>("POST", url, body).finally(edited.check);
+  };
+  const request = body && !edited.conflicts ? JSON.stringify([edited.value, body]) : "";
+  const write = useWrite(request, {
+    preview: dryRun,
+    write: async (seen, overrides) => {
+      const put = ({ revision }: Changed) => {
+        const { yaml } = changeSet(text, { ...rest, message: message || undefined, expect_revision: revision });
+        return send<Changed>("POST", query(base + "/changes", overrides), yaml);
+      };
+      // An override applies only to what its user saw, and a newer revision can add to the harm.
+      const isOverridden = overrides.force || overrides.probe === "off";
+      const done = await (isOverridden ? put(seen) : writeAsPreviewed(seen, put, () => dryRun({ force: false })));
+      follow(fleet, done, { base: edited.value, text, message });
+      return done;
+    },
+    done: () => goAfterSave(link(tenant, "fleets", fleet)),
   });
+
+  // The last result stays while the user types.
+  const trial = useRef<Trial>({ set });
+  if (write.preview || write.refusal || !request) trial.current = { set, changed: write.preview, error: write.refusal };
+  const { changed, error } = trial.current;
+  const problem = error instanceof Problem ? error : undefined;
+  const isInText = problem && !retranslate && !(problem.code in refusals);
+  const mistakes = isInText ? located(problem, trial.current.set) : [];
+  const canApply = !!changed && allChanges(changed).length > 0;
+  const strategyChoice = (
+    <label>Strategy <select value={strategy} onChange={(e) => setStrategy(e.currentTarget.value)}>
+      <option value="">fleet default</option>
+      <option value="prove">prove: one proxy first</option>
+      <option value="canary">canary: one proxy, 10%, 50%, all</option>
+      <option value="zones">zones: one zone at a time</option>
+      <option value="now">now: all at once</option>
+    </select></label>
+  );
   const command = retranslate ? "retranslate" : remove?.type === "document" && !text ? `delete document ${word(remove.name)}` : "apply -f FILE";
   return (
     <main>
@@ -116,29 +107,27 @@ function ChangeForm({ tenant, fleet, loaded, reload }: {
           <Editor label="Documents and resources as YAML" text={text} mistakes={mistakes} onText={setText} />
         </>
       )}
-      <Conflict name="this object" base={edited} show={(yaml = "") => yaml} mine={text} discard={setText} />
+      <Conflict name="this object" base={edited} show={(yaml = "") => yaml} mine={text} unconfirmed={write.unconfirmed} discard={setText} />
       {!body && (
         <div class="actions">
           <button type="button" onClick={() => setText(routeExample())}>Start with a Gateway and a route</button>
           <button type="button" onClick={() => setText(clusterExample)}>Start with an Envoy cluster</button>
         </div>
       )}
-      {(retranslate || !mistakes.length) && <Trouble error={error} />}
-      {(force || problem && passable.includes(problem.code)) && <label><input type="checkbox" checked={force} onChange={(e) => setForce(e.currentTarget.checked)} /> Force this change</label>}
-      {changed && <Preview changed={changed} set={trial.set!} message={message} decision={allChanges(changed).length > 0 && (
+      {!canApply && <Trouble error={write.failure} />}
+      <Refusal of={write} place={{ tenant, fleet }} marked={mistakes.length > 0} />
+      {problem?.code === "rollout_unfinished" && (
+        <div class="row filters">{strategyChoice}<small>The strategy "now" skips a bake time, but no pause or approval.</small></div>
+      )}
+      {changed && <Preview changed={changed} set={trial.current.set} message={message} decision={canApply && (
         <>
           <div class="row filters">
             <label>Message <input value={message} placeholder="reason" onInput={(e) => setMessage(e.currentTarget.value)} /></label>
-            <label>Strategy <select value={strategy} onChange={(e) => setStrategy(e.currentTarget.value)}>
-              <option value="">fleet default</option>
-              <option value="prove">prove: one proxy first</option>
-              <option value="canary">canary: one proxy, 10%, 50%, all</option>
-              <option value="zones">zones: one zone at a time</option>
-              <option value="now">now: all at once</option>
-            </select></label>
-            <Button kind="main" work={apply} disabled={!previewed}>Apply</Button>
+            {strategyChoice}
+            <button type="button" class="main" onClick={write.apply} disabled={!write.ready}>Apply</button>
           </div>
-          {question}
+          <Trouble error={write.failure} />
+          <Question of={write} />
         </>
       )} />}
       <Command text={`ecpctl ${command} --fleet ${word(fleet)} --wait`} />
@@ -156,7 +145,7 @@ async function writeAsPreviewed(seen: Changed, write: (preview: Changed) => Prom
     const effect = (preview: Changed) => JSON.stringify([writtenChanges(preview), preview.warnings]);
     const isComparable = !writtenChanges(now).some((change) => change.omitted);
     if (isComparable && effect(now) === effect(seen)) return write(now);
-    throw new Error("Nothing was saved, because the fleet has changed. Review the new preview, and apply it again.");
+    throw e;
   }
 }
 

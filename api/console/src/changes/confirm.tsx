@@ -1,13 +1,15 @@
 // Shows what an approval, a promotion, an abort, a retry or an undo would do, and does it only for the rollout that was shown.
 import type { ComponentChildren } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
-import { get, Problem, query, send } from "../client/api";
+import { useRef, useState } from "preact/hooks";
+import { get, query, send } from "../client/api";
 import { Draining } from "../components/diff";
 import { showFindings } from "../components/findings";
-import { passable } from "./change";
-import { type Origins, revisionOrigins } from "./origins";
+import { revisionOrigins } from "./origins";
+import { awaitsApproval } from "./outcome";
 import { comparisonUrl, readComparison } from "./reads";
+import { Refusal } from "./refusal";
 import { ChangeSummary } from "./summary";
+import { usePreview } from "./write";
 import { useData } from "../client/live";
 import { Button, count, Panel, Trouble } from "../components/parts";
 import type { Changed, Diff, Fleet, Rollout, RolloutList } from "../wire";
@@ -26,11 +28,6 @@ export function placeOf(selector: string): string {
   return selector.split(",").map((term) => term.trim().replace(/^(region|zone)=(?=[^=])/, "$1 ")).join(", ");
 }
 
-/** A rollout that fails while it waits keeps the gate of its approval. */
-export function awaitsApproval(r: Rollout): boolean {
-  return r.state === "Paused" && !r.cause && stepOf(r).gates.some((g) => g.name === "approval" && g.result === "Inconclusive");
-}
-
 /** Says why an action no longer has the effect that was shown, or returns "". A rollback does not depend on the step. */
 function outdated(action: Action, shown: Rollout, now: Rollout): string {
   if (now.to !== shown.to) return `Revision ${now.to} has replaced revision ${shown.to}.`;
@@ -42,12 +39,15 @@ function outdated(action: Action, shown: Rollout, now: Rollout): string {
   return "";
 }
 
-/** Aborts, retries or promotes a rollout. It is read again first, because the request cannot make its state a condition. */
-async function control(base: string, action: Action, shown: Rollout) {
+/**
+ * Aborts, retries or promotes a rollout. It is read again first, because the request cannot make its state a condition.
+ * revision is the fleet's revision in the preview of a retry.
+ */
+async function control(base: string, action: Action, shown: Rollout, revision?: number) {
   const why = outdated(action, shown, await get<Rollout>(base + "/rollout?consistency=strong"));
   if (why) throw new Error(`Nothing was changed. ${why}`);
   if (action === "abort") return send<Changed>("POST", query(base + "/rollout/abort", { expect_revision: shown.to }));
-  if (action === "retry") return send<Changed>("POST", query(base + "/rollout/retry", { revision: shown.to }));
+  if (action === "retry") return send<Changed>("POST", query(base + "/rollout/retry", { revision: shown.to, expect_revision: revision }));
   return send<Changed>("POST", query(base + "/rollout/promote", { expect_revision: shown.to, expect_step: shown.step }), { full: action === "promote all" });
 }
 
@@ -74,12 +74,11 @@ export function Confirmation({ base, action, now, close, done }: {
   base: string; action: Action; now: Rollout; close: () => void; done: () => void;
 }) {
   const [shown] = useState(now);
-  const [force, setForce] = useState(false);
   const [sending, setSending] = useState(false); // the action itself moves the rollout
   const why = sending ? "" : outdated(action, shown, now);
-  const work = async () => {
+  const work = async (write: () => Promise<Changed>) => {
     setSending(true);
-    try { showFindings(await (action === "undo" ? undo(base, shown, force) : control(base, action, shown))); } finally { setSending(false); }
+    try { showFindings(await write()); } finally { setSending(false); }
     done();
   };
   const [title, text] = {
@@ -89,38 +88,33 @@ export function Confirmation({ base, action, now, close, done }: {
     "retry": [`Retry revision ${shown.to}?`, "Roll out again"],
     "undo": [`Undo revision ${shown.to}?`, `Roll back to revision ${shown.site_check?.last_good ?? shown.from}`],
   }[action];
-  const confirm = (ready: boolean) => <div class="actions"><Button kind="main" work={work} disabled={!ready || !!why}>{text}</Button></div>;
+  const confirm: Confirm = (ready, write = () => control(base, action, shown)) => (
+    <div class="actions"><Button kind="main" work={() => work(write)} disabled={!ready || !!why}>{text}</Button></div>
+  );
   return (
     <Panel title={title} dismiss="Cancel" close={close}>
       <Trouble error={why && `${why} This preview is out of date: cancel, and review the rollout again.`} />
       {action === "abort" || action === "undo"
-        ? <Rollback base={base} action={action} r={shown} reached={why || now.spread ? undefined : stepOf(now).proxies}
-          force={force} setForce={setForce} confirm={confirm} />
+        ? <Rollback base={base} action={action} r={shown} reached={why || now.spread ? undefined : stepOf(now).proxies} confirm={confirm} />
         : action === "retry" ? <Retry base={base} r={shown} confirm={confirm} />
         : <Promotion base={base} r={shown} full={action === "promote all"} confirm={confirm} />}
     </Panel>
   );
 }
 
-/** Renders the button that performs an action. ready means that its effect is on the page. */
-type Confirm = (ready: boolean) => ComponentChildren;
+/** Renders the button that performs an action. ready means that its effect is on the page. write replaces the plain command. */
+type Confirm = (ready: boolean, write?: () => Promise<Changed>) => ComponentChildren;
 
-function Rollback({ base, action, r, reached, force, setForce, confirm }: {
-  base: string; action: Action; r: Rollout; reached?: number; force: boolean; setForce: (force: boolean) => void; confirm: Confirm;
+function Rollback({ base, action, r, reached, confirm }: {
+  base: string; action: Action; r: Rollout; reached?: number; confirm: Confirm;
 }) {
-  const [{ effect, origins, error }, setPreview] = useState<{ effect?: Changed; origins?: Origins; error?: unknown }>({});
   const restoredBy = (effect: Changed) => effect.restored ?? r.site_check?.last_good ?? r.from;
-  useEffect(() => {
-    let current = true;
-    setPreview({});
-    const preview = action === "undo" ? previewUndo(base, r, force) : send<Changed>("POST", base + "/rollout/abort?dry_run=true&content=true");
-    preview
-      .then(async (effect) => ({ effect, origins: await revisionOrigins(base, restoredBy(effect) + 1, r.to) }))
-      .catch((error: unknown) => ({ error }))
-      .then((result) => { if (current) setPreview(result); });
-    return () => { current = false; };
-  }, [force]);
-  const canForce = force || error instanceof Problem && passable.includes(error.code);
+  const previewed = usePreview(action, async ({ force }) => {
+    const effect = await (action === "undo" ? previewUndo(base, r, force) : send<Changed>("POST", base + "/rollout/abort?dry_run=true&content=true"));
+    return { effect, origins: await revisionOrigins(base, restoredBy(effect) + 1, r.to) };
+  });
+  const { effect, origins } = previewed.preview ?? {};
+  const write = action === "undo" ? () => undo(base, r, !!previewed.forced) : undefined;
   const lead = effect && (
     <>
       <p>This restores <b>revision {restoredBy(effect)}</b> and reverts <b>{revisions(restoredBy(effect) + 1, r.to)}</b>. Endpoints and secrets are not rolled back.</p>
@@ -135,29 +129,29 @@ function Rollback({ base, action, r, reached, force, setForce, confirm }: {
   );
   return (
     <>
-      <Trouble error={error} />
-      {canForce && <label><input type="checkbox" checked={force} onChange={() => setForce(!force)} /> Force this change</label>}
-      <ChangeSummary lead={lead} origins={origins} preview={effect} decision={confirm(!!effect)} />
+      <Refusal of={previewed} isRollback />
+      <ChangeSummary lead={lead} origins={origins} preview={effect} decision={confirm(!!effect, write)} />
     </>
   );
 }
 
 /** A retry has no dry run, so this compares the fleet's current revision with the one that the retry restores. */
 function Retry({ base, r, confirm }: { base: string; r: Rollout; confirm: Confirm }) {
-  const { data, error } = useData(base, {
+  const { data, error, reload } = useData(base, {
     once: true,
     read: async (url) => {
       const { revision } = await get<Fleet>(url);
       const [preview, origins] = await Promise.all([get<Diff>(comparisonUrl(url, revision, r.to)), revisionOrigins(url, r.from + 1, r.to)]);
-      return { preview, origins };
+      return { revision, preview, origins };
     },
   });
+  const retry = () => control(base, "retry", r, data!.revision).finally(reload); // a conflict needs a new comparison
   const lead = data && <p>This rolls out the content of <b>revision {r.to}</b> again, as a new revision with the same strategy.</p>;
   return (
     <>
       <Trouble error={error} />
       {r.reason && <p class="trouble">The last attempt ended: {r.reason}</p>}
-      <ChangeSummary lead={lead} {...data} decision={confirm(!!data)} />
+      <ChangeSummary lead={lead} {...data} decision={confirm(!!data, retry)} />
     </>
   );
 }

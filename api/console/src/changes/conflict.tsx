@@ -39,6 +39,8 @@ interface Props<T> {
   /** Writes a state in the format of `mine`. */
   show: (state?: T) => string;
   mine: string;
+  /** Set if the user's own write may have made the other version. */
+  unconfirmed: boolean;
   /** Replaces the user's edits with the other version. */
   discard: (theirs: T) => void;
   /** Adapts the user's edits to the other version. Without it, they replace that version as a whole. */
@@ -46,7 +48,7 @@ interface Props<T> {
 }
 
 /** Neither choice writes anything: the form previews the result first. */
-export function Conflict<T>({ name, base, show, mine, discard, merge }: Props<T>) {
+export function Conflict<T>({ name, base, show, mine, unconfirmed, discard, merge }: Props<T>) {
   if (!base.conflicts) return null;
   const theirs = base.latest;
   const before = show(base.value);
@@ -55,17 +57,17 @@ export function Conflict<T>({ name, base, show, mine, discard, merge }: Props<T>
     base.advance();
   };
   const effect = merge ? "your values replace theirs only in the fields that you changed" : "your text replaces theirs";
+  const headline = unconfirmed
+    ? `The stored version of ${name} has changed, possibly by your own Apply, which got no response.`
+    : `Somebody else ${theirs ? "changed" : "deleted"} ${name} while you were editing.`;
   return (
     <section class="callout warning" aria-label="Conflict">
       <p role="alert">
-        <b>
-          Somebody else {theirs ? "changed" : "deleted"} {name} while you were editing.
-        </b>{" "}
-        If you continue, {theirs ? effect : "Apply creates it again, as this form shows it"}.
+        <b>{headline}</b> If you continue, {theirs ? effect : "Apply creates it again, as this form shows it"}.
       </p>
       {theirs && (
         <>
-          <h3>Their change</h3>
+          <h3>{unconfirmed ? "Stored change" : "Their change"}</h3>
           <TextDiff before={before} after={show(theirs)} same="It affects only settings that this form cannot show." />
         </>
       )}
@@ -74,7 +76,7 @@ export function Conflict<T>({ name, base, show, mine, discard, merge }: Props<T>
       <div class="actions">
         {theirs && (
           <button type="button" onClick={choose(() => discard(theirs))}>
-            Use their version
+            {unconfirmed ? "Use the stored version" : "Use their version"}
           </button>
         )}
         <button type="button" onClick={choose(() => merge?.(theirs))}>

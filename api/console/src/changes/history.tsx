@@ -3,11 +3,11 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { mayChange, path, query } from "../client/api";
 import { summary } from "../components/diff";
 import { useData } from "../client/live";
-import { Ago, Command, Pager, Trouble, usePages, withoutOverrides, word } from "../components/parts";
+import { Ago, Badge, Command, Pager, Trouble, usePages, withoutOverrides, word } from "../components/parts";
 import { link, parameters, setParameter } from "../client/route";
 import { Table } from "../components/table";
 import { Done } from "./done";
-import { outcomeOf, OutcomeView } from "./outcome";
+import { type Outcome, outcomeOf } from "./outcome";
 import { comparisonUrl, readComparison } from "./reads";
 import { RevertDialog, type Undoable } from "./revert";
 import { ChangeSummary } from "./summary";
@@ -24,7 +24,7 @@ export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
   const to = Number(parameters.value.get("to")), from = Number(parameters.value.get("from"));
   const here = link(tenant, "fleets", fleet.name, "history");
   const loaded = rollouts.data || rollouts.error ? data : undefined; // without the rollouts, a failed revision may look like a target
-  const outcomes = new Map(loaded?.items.map((r) => [r.revision, outcomeOf(fleet, r, rollouts.data?.items.find((x) => x.to === r.revision))]));
+  const outcomes = new Map(loaded?.items.map((r) => [r.revision, outcomeOf(fleet, r, rollouts.data?.items ?? [])]));
 
   const flags = `--fleet ${word(fleet.name)} --tenant ${word(tenant)}`;
   const rollbackTo = (n: number): Undoable => ({ kind: "revision", name: String(n + 1), revert_to: n, revert: `ecpctl rollback --to ${n} ${flags}` });
@@ -75,6 +75,15 @@ export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
       <Pager pages={pages} next={data?.next} />
       <Command text={`ecpctl get revisions --fleet ${word(fleet.name)}`} />
     </section>
+  );
+}
+
+function OutcomeView({ outcome: { state, text, note } }: { outcome: Outcome }) {
+  return (
+    <div class="outcome">
+      <Badge state={state}>{text}</Badge>
+      {note && <small>{note}</small>}
+    </div>
   );
 }
 

@@ -2,15 +2,14 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { get, mayChange, path, Problem, query, send } from "../client/api";
-import { passable } from "./change";
 import { revisions } from "./confirm";
 import { getIfKept, type Origins, revisionOrigins, versionOrigins } from "./origins";
+import { Question, Refusal } from "./refusal";
 import { ChangeSummary, type Preview, Reach } from "./summary";
 import { allChanges } from "../components/diff";
-import { useProbedWrite } from "../components/findings";
-import { useDryRun } from "../components/form";
+import { type Overrides, sendDryRun, useWrite } from "./write";
 import { useData } from "../client/live";
-import { Button, Command, count, few, Panel, TimeLeft, Trouble } from "../components/parts";
+import { Command, count, few, Panel, TimeLeft, Trouble } from "../components/parts";
 import { Uses } from "../components/uses";
 import { link } from "../client/route";
 import type { Changed, Endpoints, EndpointsWritten, FieldError, PastEndpoints, PastSecretList, Secret, SecretWritten, SiteHistoryEntry } from "../wire";
@@ -28,7 +27,7 @@ interface Plan {
   /** What the preview does not show. */
   details?: ComponentChildren;
   /** Absent if there is nothing to change. */
-  write?: (probe: string) => Promise<{ outcome: string; notices?: FieldError[] }>;
+  write?: (probe?: string) => Promise<{ outcome: string; notices?: FieldError[] }>;
 }
 
 /** Returns the revision or version that the change's rollback restores, or 0 if there is none. */
@@ -66,13 +65,13 @@ export function RevertOffer({ open, ...target }: Target & { open: () => void }) 
   );
 }
 
-async function planRevision({ tenant, fleet, change }: Target, force: boolean): Promise<Plan> {
+async function planRevision({ tenant, fleet, change }: Target, { force, probe }: Overrides): Promise<Plan> {
   const revision = Number(change.name);
   const alone = !!change.revert_only;
   const base = path("tenants", tenant, "fleets", fleet);
   const url = base + (alone ? "/revert" : "/rollback");
   const body = alone ? { revision } : { to: restored(change), message: `roll back to revision ${restored(change)}` };
-  const preview = await send<Changed>("POST", query(url, { dry_run: true, content: true, force }), body);
+  const preview = await sendDryRun<Changed>("POST", query(url, { dry_run: true, content: true, force, probe: alone && probe }), body);
   if (!allChanges(preview).length) return { lead: <p>{alone ? "There is nothing to revert: the fleet no longer has this change." : "There is nothing to roll back: the fleet already has this configuration."}</p> };
   return {
     preview,
@@ -136,44 +135,30 @@ async function planSecret({ tenant, change }: Target): Promise<Plan> {
 /** A dialog about the change as it was when the dialog opened. done gets a sentence about the result. */
 export function RevertDialog({ close, done, ...opened }: Target & { close: () => void; done: (outcome: string) => void }) {
   const [change, setChange] = useState(opened.change);
-  const [force, setForce] = useState(false);
-  const [conflicts, setConflicts] = useState(0);
   const target = { ...opened, change };
   const command = change.revert_only ?? change.revert!;
-  const key = `${conflicts} ${force} ${command}`;
   const planner = { revision: planRevision, endpoints: planEndpoints, secret: planSecret }[change.kind];
-  const { result: plan, error } = useDryRun(key, () => planner(target, force));
-  const code = error instanceof Problem ? error.code : "";
-  const { apply, question } = useProbedWrite(key, !!plan?.write, async (probe) => {
-    try {
-      const { outcome, notices } = await plan!.write!(probe);
-      done(outcome);
-      return notices;
-    } catch (e) {
-      if (!(e instanceof Problem) || e.code !== "revision_conflict") throw e;
-      setConflicts(conflicts + 1);
-      return undefined;
-    }
+  const write = useWrite(command, {
+    preview: (overrides) => planner(target, overrides),
+    write: (plan, { probe }) => plan.write!(probe),
+    done: ({ outcome }) => done(outcome),
   });
-  const previewRollback = () => {
-    setChange({ ...change, revert_only: undefined });
-    setConflicts(0);
-    setForce(false);
-  };
+  const { preview: plan, refusal: error } = write;
+  const code = error instanceof Problem ? error.code : "";
+  const previewRollback = () => setChange({ ...change, revert_only: undefined });
   const decision = (
     <>
       <div class="actions">
-        <Button kind="main" work={apply} disabled={!plan?.write}>{action(change)}</Button>
+        <button type="button" class="main" onClick={write.apply} disabled={!write.ready || !plan?.write}>{action(change)}</button>
         {code === "revert_conflict" && change.revert && <button type="button" onClick={previewRollback}>Preview a rollback to revision {restored(change)}</button>}
       </div>
-      {question}
+      <Question of={write} />
     </>
   );
   return (
     <Panel title={action(change) + "?"} dismiss="Cancel" close={close}>
-      {conflicts > 0 && !error && <Trouble error="Nothing was changed, because someone else made a change after the preview. Review it again." />}
-      <Trouble error={error} />
-      {(force || passable.includes(code)) && <label><input type="checkbox" checked={force} onChange={() => setForce(!force)} /> Force this change</label>}
+      <Trouble error={write.failure} />
+      <Refusal of={write} place={target} isRollback={!change.revert_only} />
       {code === "has_source" && <p><a href={`${link(target.tenant, "services", change.name)}?back=${restored(change)}`}>Combine this version with the discovered endpoints</a></p>}
       <ChangeSummary lead={plan?.lead ?? (!error && <p class="hint">Loading the preview…</p>)} origins={plan?.origins} preview={plan?.preview} decision={decision}>
         {plan?.details}

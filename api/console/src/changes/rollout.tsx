@@ -2,7 +2,8 @@
 import { Check } from "lucide-preact";
 import { useRef, useState } from "preact/hooks";
 import { mayChange, path, send } from "../client/api";
-import { type Action, Approval, awaitsApproval, Confirmation, placeOf, revisions } from "./confirm";
+import { type Action, Approval, Confirmation, placeOf, revisions } from "./confirm";
+import { awaitsApproval } from "./outcome";
 import { showFindings } from "../components/findings";
 import { useData } from "../client/live";
 import { link } from "../client/route";

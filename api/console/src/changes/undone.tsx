@@ -1,4 +1,4 @@
-// Follows a form's write to its outcome. If the control plane undoes it, any page says why and offers the input again.
+// Follows each write of a form to its outcome. If the control plane undoes one, any page says why and offers its input.
 import { signal } from "@preact/signals";
 import { useEffect, useState } from "preact/hooks";
 import { path, query } from "../client/api";
@@ -13,18 +13,20 @@ interface Write {
   revision: number;
   /** The address of the form. */
   form: string;
-  /** It may contain secrets, so it stays in memory. */
-  input: unknown;
+  /** It may contain secrets, so it stays in memory. It is absent if the form has none worth keeping. */
+  input?: unknown;
 }
 
-const lastWrite = signal<Write | undefined>(undefined);
+/** A fleet without proxies never decides an outcome, so only this many of the newest writes are followed. */
+const mostWrites = 20;
+
+const writes = signal<Write[]>([]);
 
 /** The write whose input the user has asked for, until its form opens. */
 let reopened: Write | undefined;
 
-function forget() {
-  lastWrite.value = undefined;
-  reopened = undefined;
+function forget(write?: Write) {
+  writes.value = writes.value.filter((other) => other !== write);
 }
 
 /**
@@ -33,31 +35,43 @@ function forget() {
  */
 export function useFollowedWrite<Input>(tenant: string) {
   const [form] = useState(address.peek());
-  const [restored] = useState(() => {
-    const input = reopened?.form === form ? (reopened.input as Input) : undefined;
+  const [corrected] = useState(() => {
+    const write = reopened?.form === form ? reopened : undefined;
     reopened = undefined;
-    return input;
+    return write;
   });
-  const follow = (fleet: string, change: Changed | undefined, input: Input) => {
-    if (change && allChanges(change).length)
-      lastWrite.value = { tenant, fleet, revision: change.revision, form, input };
+  const follow = (fleet: string, change: Changed | undefined, input?: Input) => {
+    if (!change || !allChanges(change).length) return;
+    forget(corrected);
+    writes.value = [...writes.value, { tenant, fleet, revision: change.revision, form, input }].slice(-mostWrites);
   };
-  return { restored, follow };
+  return { restored: corrected?.input as Input | undefined, follow };
 }
 
-export function UndoneWrite() {
-  const write = lastWrite.value;
-  const url =
-    write && query(path("tenants", write.tenant, "fleets", write.fleet, "status"), { revision: write.revision });
-  const { data } = useData<FleetStatus>(url ?? "", { fleet: write?.fleet, kinds: /^(revision|rollout)_/ });
-  useEffect(() => forget, []); // it is not for the next tenant or user
-  useEffect(() => {
-    if (data?.outcome === "stable") forget();
-  }, [data?.outcome]);
+export function UndoneWrites() {
+  useEffect(
+    () => () => {
+      // They are not for the next tenant or user.
+      writes.value = [];
+      reopened = undefined;
+    },
+    [],
+  );
+  return writes.value.map((write) => <UndoneWrite key={`${write.fleet} ${write.revision}`} write={write} />);
+}
 
+function UndoneWrite({ write }: { write: Write }) {
+  const { tenant, fleet, revision } = write;
+  const url = query(path("tenants", tenant, "fleets", fleet, "status"), { revision });
+  const { data } = useData<FleetStatus>(url, { fleet, kinds: /^(revision|rollout)_/ });
   const undone = data?.undone;
   const wasRequested = undone?.cause === "rollback" || undone?.cause === "revert";
-  if (!write || !undone || wasRequested) return null;
+  const isSettled = data?.outcome === "stable" || wasRequested;
+  useEffect(() => {
+    if (isSettled) forget(write);
+  }, [isSettled]);
+
+  if (!undone || wasRequested) return null;
   const reopen = () => {
     reopened = write;
     go(write.form);
@@ -65,14 +79,15 @@ export function UndoneWrite() {
   return (
     <section class="card findings attention" role="alert" aria-label="Outcome of your change">
       <div class="row">
-        <h2>Your change to fleet {write.fleet} was rolled back</h2>
+        <h2>Your change to fleet {fleet} was rolled back</h2>
+        <small>Revision {revision}</small>
         <div class="actions">
-          {address.value !== write.form && (
+          {!!write.input && address.value !== write.form && (
             <button type="button" onClick={reopen}>
               Edit my input
             </button>
           )}
-          <button type="button" onClick={forget}>
+          <button type="button" onClick={() => forget(write)}>
             Dismiss
           </button>
         </div>

@@ -96,6 +96,13 @@ export function collect<Item, Row>(row: (item: Item) => Row) {
 /** Codes of refusals that end by themselves; "" is that of a proxy in between. */
 const passing = ["", "unreachable", "no_leader", "not_leader", "unavailable", "timeout", "internal"];
 
+/** Reports whether a request has failed without a verdict: it may have had its effect, or may succeed later. */
+export function isTransient(error: unknown): boolean {
+  if (!(error instanceof Problem)) return false;
+  const isClientError = error.status >= 400 && error.status < 500;
+  return !isClientError && passing.includes(error.code);
+}
+
 /** Sends a write. It is repeated under one Idempotency-Key until its outcome is known, so it applies once. */
 export async function send<T>(method: string, url: string, body?: unknown): Promise<T> {
   const headers: Record<string, string> = { "Idempotency-Key": randomKey(), "Ecp-Findings": "true", "Ecp-Review": "true" };
@@ -105,7 +112,7 @@ export async function send<T>(method: string, url: string, body?: unknown): Prom
     try {
       return await request<T>(url, init);
     } catch (e) {
-      if (attempt === 10 || !(e instanceof Problem) || e.status >= 400 && e.status < 500 || !passing.includes(e.code)) throw e;
+      if (attempt === 10 || !isTransient(e)) throw e;
       await new Promise((resolve) => setTimeout(resolve, 1000));
     }
   }

@@ -1,6 +1,7 @@
 // The parts of forms: labelled fields with their errors, and submission.
 import type { ComponentChildren } from "preact";
 import { useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { isTransient } from "../client/api";
 import { parameters, setParameter } from "../client/route";
 
 /** The attributes that connect a control to its label, hint and errors. */
@@ -65,13 +66,29 @@ export function useSubmit(work: () => Promise<unknown>, subject?: unknown) {
   return { busy, error, onSubmit };
 }
 
-/** Runs a dry run once typing pauses. key identifies its request, and "" runs none. The outcome is always that of the current key. */
+const typingPauseMs = 400;
+const retryPauseMs = 2000;
+
+/**
+ * Runs a dry run once typing pauses, and again after a transient failure. key identifies its request, and "" runs none.
+ * The outcome is always that of the current key.
+ */
 export function useDryRun<T>(key: string, run: () => Promise<T>): { result?: T; error?: unknown } {
   const [outcome, setOutcome] = useState<{ key: string; result?: T; error?: unknown }>({ key: "" });
   useEffect(() => {
     if (!key) return;
     let wanted = true;
-    const timer = setTimeout(() => run().then((result) => wanted && setOutcome({ key, result }), (error) => wanted && setOutcome({ key, error })), 400);
+    const attempt = async () => {
+      try {
+        const result = await run();
+        if (wanted) setOutcome({ key, result });
+      } catch (error) {
+        if (!wanted) return;
+        setOutcome({ key, error });
+        if (isTransient(error)) timer = setTimeout(attempt, retryPauseMs);
+      }
+    };
+    let timer = setTimeout(attempt, typingPauseMs);
     return () => { wanted = false; clearTimeout(timer); };
   }, [key]);
   return outcome.key === key ? outcome : {};

@@ -2,7 +2,7 @@
 import { Check, Copy } from "lucide-preact";
 import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useId, useRef, useState } from "preact/hooks";
 import { Problem } from "../client/api";
 import { useUnsaved } from "../client/unsaved";
 import { Badge } from "./badge";
@@ -89,6 +89,7 @@ export function Panel({ title, dismiss = "Close", close, children }: {
   title: ComponentChildren; dismiss?: string; close: () => void; children: ComponentChildren;
 }) {
   const dialog = useRef<HTMLDialogElement>(null);
+  const titleId = useId();
   useEffect(() => dialog.current!.showModal(), []);
   const hide = () => { // the close event comes late, and must not close the next panel
     if (!dialog.current) return;
@@ -106,10 +107,10 @@ export function Panel({ title, dismiss = "Close", close, children }: {
   };
   const onCancel = (e: Event) => { if (e.target === dialog.current) hide(); }; // that of a file picker bubbles
   return (
-    <dialog ref={dialog} class="panel" aria-labelledby="panel-title" onCancel={onCancel} onClose={hide}
+    <dialog ref={dialog} class="panel" aria-labelledby={titleId} onCancel={onCancel} onClose={hide}
       onPointerDown={onPointerDown} onClick={onClick} onInput={() => setHasInput(true)}>
       <div>
-        <div class="row"><h2 id="panel-title">{title}</h2><button type="button" onClick={hide}>{dismiss}</button></div>
+        <div class="row"><h2 id={titleId}>{title}</h2><button type="button" onClick={hide}>{dismiss}</button></div>
         {children}
       </div>
     </dialog>

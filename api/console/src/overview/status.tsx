@@ -9,29 +9,36 @@ import type { Status, StatusProblem } from "../wire";
 /** Further problems are collapsed, so that the sites stay in view. */
 const shown = 4;
 
-/**
- * `failing` says that the page shows a failing site, which takes less evidence than a problem. `approvals` names
- * the fleets whose approvals the page shows, so that they need no note.
- */
-export function StatusCard({ tenant, failing, approvals = [] }: { tenant: string; failing: boolean; approvals?: string[] }) {
+interface Props {
+  tenant: string;
+  /** The page shows a failing site, which takes less evidence than a problem. */
+  failing: boolean;
+  /** False only if the tenant is known to have no site. */
+  mayHaveSites: boolean;
+  /** The fleets whose approvals the page shows, so that they need no note. */
+  approvals?: string[];
+}
+
+export function StatusCard(props: Props) {
+  const { tenant } = props;
   const { data, error } = useData<Status>(query(path("status"), { tenant }), { every: 10_000, once: true });
   if (error?.status === 404) return null; // the page itself reports a missing tenant
   return (
     <>
       <Announcement problems={data?.problems} />
       {error && <section class="card checkup warning" aria-label="Problems"><p>Cannot check for problems: {error.message}</p></section>}
-      {data && !error && <Checkup tenant={tenant} status={data} failing={failing} approvals={approvals} />}
+      {data && !error && <Checkup {...props} status={data} />}
     </>
   );
 }
 
-function Checkup({ tenant, status, failing, approvals }: { tenant: string; status: Status; failing: boolean; approvals: string[] }) {
+function Checkup({ tenant, status, failing, mayHaveSites, approvals = [] }: Props & { status: Status }) {
   const { problems, checked, omitted = 0 } = status;
   const notes = mergeUnchecked(status.notes).filter((n) => !(isApproval(n) && approvals.includes(n.subject)));
   return (
     <section class={`card checkup ${cardLook(problems[0], failing)}`} aria-label="Problems">
       <div class="row">
-        <h2>{problems.length ? count(problems.length + omitted, "problem") : <NoProblems failing={failing} />}</h2>
+        <h2>{problems.length ? count(problems.length + omitted, "problem") : <NoProblems failing={failing} unchecked={mayHaveSites && !checked.sites} />}</h2>
         <small>Checked {count(checked.nodes, "node")}, {count(checked.proxies, "proxy", "proxies")} and {count(checked.sites, "site")}</small>
       </div>
       <ProblemList tenant={tenant} problems={problems} limit={shown} />
@@ -56,8 +63,10 @@ function cardLook(worst: StatusProblem | undefined, failing: boolean): string {
   return worst || failing || silent.value ? "warning" : "";
 }
 
-function NoProblems({ failing }: { failing: boolean }) {
+/** unchecked means that no site has a verdict, as after a restart or without metrics. */
+function NoProblems({ failing, unchecked }: { failing: boolean; unchecked: boolean }) {
   if (silent.value) return <Badge state="unknown">Status unknown</Badge>;
   if (failing) return <Badge state="suspect">A site is failing, but no outage is confirmed</Badge>;
+  if (unchecked) return <Badge state="unknown">No site has been checked</Badge>;
   return <Badge state="ok">No problems</Badge>;
 }

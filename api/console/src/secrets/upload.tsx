@@ -1,8 +1,10 @@
 // Uploads a certificate with its private key, as a new secret or in place of an existing one.
 import { useState } from "preact/hooks";
+import { Refusal } from "../changes/refusal";
+import { useWrite } from "../changes/write";
 import { get, path, Problem, query, send } from "../client/api";
 import { Remarks } from "../components/diff";
-import { Field, TextFile, useDraft, useDryRun, useSubmit } from "../components/form";
+import { Field, TextFile, useDraft } from "../components/form";
 import { Command, Panel, Trouble, word } from "../components/parts";
 import { goAfterSave, link } from "../client/route";
 import type { SecretWritten } from "../wire";
@@ -21,16 +23,18 @@ export function UploadButton({ tenant, name }: { tenant: string; name?: string }
 function Upload({ tenant, fixed, done }: { tenant: string; fixed?: string; done: () => void }) {
   const { draft, set, bind } = useDraft({ name: fixed ?? "", certificate_chain: "", private_key: "" });
   const name = draft.name.trim(), url = path("tenants", tenant, "secrets", name);
-  const write = (dry_run: boolean) => send<SecretWritten>("PUT", query(url, { dry_run }), {
+  const put = (dry_run: boolean, force: boolean) => send<SecretWritten>("PUT", query(url, { dry_run, force }), {
     tls_certificate: { certificate_chain: { inline_string: draft.certificate_chain }, private_key: { inline_string: draft.private_key } },
   });
-  const { result: [written, replaces] = [], error: refusal } = useDryRun(name && draft.certificate_chain && draft.private_key && JSON.stringify(draft),
-    () => Promise.all([write(true), get(url).then(() => true, () => false)]));
-  const { busy, error, onSubmit } = useSubmit(async () => {
-    await write(false);
-    done();
-    goAfterSave(link(tenant, "secrets", name));
+  const write = useWrite(name && draft.certificate_chain && draft.private_key && JSON.stringify(draft), {
+    preview: ({ force }) => Promise.all([put(true, force), get(url).then(() => true, () => false)]),
+    write: (_, { force }) => put(false, force),
+    done: () => {
+      done();
+      goAfterSave(link(tenant, "secrets", name));
+    },
   });
+  const { preview: [written, replaces] = [], refusal } = write;
   const errors = refusal instanceof Problem ? refusal.errors : [];
   const errorsOf = (field: string) => errors.filter((e) => e.path.includes(field)).map((e) => e.detail);
   const pem = (field: "certificate_chain" | "private_key", label: string, hint: string) => (
@@ -44,16 +48,17 @@ function Upload({ tenant, fixed, done }: { tenant: string; fixed?: string; done:
     </Field>
   );
   return (
-    <form class="form" onSubmit={onSubmit}>
+    <form class="form" onSubmit={write.apply}>
       {!fixed && <Field label="Secret name" hint="Sites and listeners refer to the certificate by this name.">{(control) => <input {...control} {...bind("name")} placeholder="shop.example.com" />}</Field>}
       {pem("certificate_chain", "Certificate chain", "PEM, with the server's certificate first.")}
       {pem("private_key", "Private key", "PEM, without a passphrase. It is stored encrypted and is never shown again.")}
-      <Trouble error={error ?? (!errorsOf("certificate_chain").length && !errorsOf("private_key").length && refusal)} />
+      <Trouble error={write.failure} />
+      <Refusal of={write} marked={errorsOf("certificate_chain").length + errorsOf("private_key").length > 0} />
       <div role="status">
         {written && <p>{written.unchanged ? "The secret already has this certificate." : replaces ? <>This replaces the secret <b>{name}</b> on all proxies that use it, immediately.</> : "The key matches the certificate."}</p>}
         <Remarks warnings={written?.warnings} notices={written?.notices} />
       </div>
-      <div class="actions"><button class="main" disabled={!written || busy}>Upload</button></div>
+      <div class="actions"><button class="main" disabled={!write.ready}>Upload</button></div>
       <Command text={`ecpctl secrets put ${word(name || "NAME")} --cert cert.pem --key key.pem`} />
     </form>
   );

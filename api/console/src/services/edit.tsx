@@ -2,14 +2,14 @@
 import { useState } from "preact/hooks";
 import { Conflict, useBase } from "../changes/conflict";
 import { ifKept } from "../changes/origins";
+import { Question, Refusal } from "../changes/refusal";
+import { type Overrides, useWrite } from "../changes/write";
 import { get, path, query, send } from "../client/api";
 import { useData } from "../client/live";
 import { goAfterSave, link } from "../client/route";
 import { useUnsaved } from "../client/unsaved";
 import { Remarks, TextDiff } from "../components/diff";
 import { Editor } from "../components/editor";
-import { useProbedWrite } from "../components/findings";
-import { useDryRun, useSubmit } from "../components/form";
 import { Command, Trouble, useTitle, word } from "../components/parts";
 import { toYAML } from "../components/yaml";
 import type { Endpoints, EndpointsWritten } from "../wire";
@@ -54,25 +54,18 @@ function EndpointsForm({ url, loaded, page }: { url: string; loaded: Stored; pag
   const version = base.value?.version ?? "none";
   useUnsaved(text !== before);
 
-  async function write(options: { dry_run?: boolean; probe?: string }) {
-    try {
-      return await send<EndpointsWritten>("PUT", query(url, { ...options, expect_version: version }), text);
-    } catch (refusal) {
-      await base.check();
-      throw refusal;
-    }
-  }
+  const put = (options: Overrides & { dry_run?: boolean }) =>
+    send<EndpointsWritten>("PUT", query(url, { ...options, expect_version: version }), text);
   const isDiscovered = base.value?.editable === false;
   const request = text !== before && !base.conflicts && !isDiscovered ? `${version} ${text}` : "";
-  const { result, error: refusal } = useDryRun(request, () => write({ dry_run: true }));
-  const probed = useProbedWrite(request, !!result, async (probe) => {
-    const { notices } = await write({ probe });
-    goAfterSave(page);
-    return notices;
+  const write = useWrite(request, {
+    preview: (overrides) => put({ ...overrides, dry_run: true }).finally(base.check),
+    write: (_, overrides) => put(overrides),
+    done: () => goAfterSave(page),
   });
-  const { busy, error, onSubmit } = useSubmit(probed.apply, base.value);
+  const result = write.preview;
   return (
-    <form class="form" onSubmit={onSubmit}>
+    <form class="form" onSubmit={write.apply}>
       <p class="hint">
         Endpoints have no rollout: every proxy that uses this service gets them immediately. Before saving, one proxy
         probes the new addresses.
@@ -88,9 +81,10 @@ function EndpointsForm({ url, loaded, page }: { url: string; loaded: Stored; pag
         base={base}
         show={(stored) => stored?.yaml ?? ""}
         mine={text}
+        unconfirmed={write.unconfirmed}
         discard={(theirs) => setText(theirs.yaml)}
       />
-      <Trouble error={refusal} />
+      <Refusal of={write} />
       {result && (
         <section class="card" aria-label="Preview">
           <h2>Preview</h2>
@@ -98,10 +92,10 @@ function EndpointsForm({ url, loaded, page }: { url: string; loaded: Stored; pag
           <Remarks warnings={result.warnings} notices={result.notices} />
         </section>
       )}
-      <Trouble error={error} />
-      {probed.question}
+      <Trouble error={write.failure} />
+      <Question of={write} />
       <div class="actions">
-        <button type="submit" class="main" disabled={busy || !result || result.unchanged}>
+        <button type="submit" class="main" disabled={!write.ready || result?.unchanged}>
           Apply
         </button>
       </div>

@@ -1,5 +1,5 @@
 // The frame of all pages for a user who has signed in.
-import { UndoneWrite } from "../changes/undone";
+import { UndoneWrites } from "../changes/undone";
 import { firstReads } from "../client/live";
 import { WrittenFindings } from "../components/findings";
 import { ConnectionBanner } from "../session/connection";
@@ -16,7 +16,7 @@ export function Shell({ address, user }: { address: Address; user: Whoami }) {
       <LoadingBar />
       <ConnectionBanner />
       <WrittenFindings key={address.tenant} />
-      <UndoneWrite key={`undone ${address.tenant}`} />
+      <UndoneWrites key={`undone ${address.tenant}`} />
       <CurrentPage address={address} />
     </>
   );

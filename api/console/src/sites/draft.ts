@@ -64,12 +64,39 @@ export function describeDraft(draft: Draft): string {
   return toYAML(Object.fromEntries(filled.map(([name, value]) => [name, secrets.includes(name) ? "hidden" : value])));
 }
 
+/** The fields that count only while a choice in the form has one of some values. */
+const dependents: { choice: keyof Draft; values: string[]; fields: (keyof Draft)[] }[] = [
+  { choice: "backend", values: ["targets"], fields: ["targets"] },
+  { choice: "backend", values: ["service"], fields: ["service"] },
+  { choice: "backend", values: ["redirect"], fields: ["redirect"] },
+  { choice: "tls.mode", values: ["secret"], fields: ["tls.secret"] },
+  { choice: "tls.mode", values: ["auto"], fields: ["tls.issuer"] },
+  { choice: "tls.mode", values: ["", "auto", "secret"], fields: ["https_port"] },
+  { choice: "login", values: ["users"], fields: ["basic_auth_user"] },
+  { choice: "login", values: ["users", "file"], fields: ["hide_credentials"] },
+  { choice: "login", values: ["auth_url"], fields: ["auth_url", "auth_signin"] },
+  { choice: "login", values: ["forward_auth"], fields: ["forward_auth"] },
+  { choice: "login", values: ["auth_url", "forward_auth"], fields: ["forward_auth_header"] },
+  {
+    choice: "login", values: ["oidc"], fields: [
+      "oidc_issuer", "oidc_client_id", "oidc_client_secret", "oidc_allow",
+      "authorization_endpoint", "token_endpoint", "jwks_uri", "end_session_endpoint", "no_groups_scope",
+    ],
+  },
+];
+
 /** Applies the edits that lead from stored to draft to a newer version of the site. */
 export function mergeDraft(draft: Draft, stored: Draft, newer: Draft): Draft {
-  const edited = Object.entries(draft).filter(([name, value]) => value !== stored[name as keyof Draft]);
-  const merged = { ...newer, ...Object.fromEntries(edited) };
-  // An edited field counts only while the form has the choice that shows it.
-  if (edited.some(([name]) => name === draft.backend)) merged.backend = draft.backend;
+  const isEdited = (name: keyof Draft) => draft[name] !== stored[name];
+  const counts = (of: Draft, { choice, values }: typeof dependents[number]) => of[choice].split("+").some((v) => values.includes(v));
+  const merged = { ...newer };
+  const keep = (names: (keyof Draft)[]) => names.forEach((name) => { merged[name] = draft[name]; });
+  keep((Object.keys(draft) as (keyof Draft)[]).filter(isEdited));
+  // An edited field keeps the choice that makes it count.
+  const edited = dependents.filter((group) => counts(draft, group) && group.fields.some(isEdited));
+  keep(edited.filter((group) => !counts(merged, group)).map((group) => group.choice));
+  // The newer version has no values for a choice that it has dropped.
+  keep(dependents.filter((group) => counts(merged, group) && !counts(newer, group)).flatMap((group) => group.fields));
   return merged;
 }
 

@@ -1,22 +1,21 @@
 // The form that adds, changes and deletes a site.
 import { useState } from "preact/hooks";
 import { mayChange, path, Problem } from "../client/api";
-import { Conflict, useBase } from "../changes/conflict";
-import { getIfKept } from "../changes/origins";
+import { Conflict } from "../changes/conflict";
+import { Question, Refusal } from "../changes/refusal";
 import { useFollowedWrite } from "../changes/undone";
 import { siteControls } from "./controls";
 import { allChanges } from "../components/diff";
 import { describeDraft, draftOf, hasBackend, isPortOnly, mergeDraft, patchOf, type Draft } from "./draft";
-import { showFindings, useProbedWrite } from "../components/findings";
-import { Field, useDraft, useSubmit } from "../components/form";
+import { Field, useDraft } from "../components/form";
 import { needsTerms } from "../secrets/issuers";
 import { useData } from "../client/live";
 import { optionSections } from "./options";
-import { Badge, Button, Command, count, Panel, Trouble, useTitle, word } from "../components/parts";
+import { Badge, Command, count, Panel, Trouble, useTitle, word } from "../components/parts";
 import { lostPasswords, type NewPasswords, Passwords } from "./passwords";
 import { goAfterSave, link } from "../client/route";
 import { useUnsaved } from "../client/unsaved";
-import { Effect, sitePath, useSiteWrite } from "./sitewrite";
+import { Effect, type Settings, settingsOf, sitePath, useSiteBase, useSiteWrite } from "./sitewrite";
 import type { FleetList, IssuerList, SecretList, Site } from "../wire";
 
 export function NewSite({ tenant }: { tenant: string }) {
@@ -50,17 +49,10 @@ export function EditSite({ tenant, fleet, host }: { tenant: string; fleet: strin
   );
 }
 
-type Settings = Pick<Site, "version" | "spec">;
-
-/** Returns undefined for a site that the form cannot edit. */
-function settingsOf(site?: Site): Settings | undefined {
-  return site?.spec && { version: site.version, spec: site.spec };
-}
-
 /** fleets are the choices for a new site, and loaded has the settings of an existing one. */
 function SiteForm({ tenant, place, loaded, fleets }: { tenant: string; place: { host: string; fleet: string }; loaded?: Settings; fleets?: string[] }) {
   const { restored, follow } = useFollowedWrite<{ base?: Settings; draft: Draft; message: string }>(tenant);
-  const base = useBase(restored ? restored.base : loaded, () => getIfKept<Site>(sitePath(tenant, place.fleet, place.host)).then(settingsOf));
+  const base = useSiteBase(sitePath(tenant, place.fleet, place.host), restored ? restored.base : loaded);
   const draftFor = (site?: Settings) => draftOf(place.host, place.fleet, site?.spec);
   const stored = draftFor(base.value), form = useDraft(restored?.draft ?? stored), { draft } = form;
   const [message, setMessage] = useState(restored?.message ?? "");
@@ -72,20 +64,22 @@ function SiteForm({ tenant, place, loaded, fleets }: { tenant: string; place: { 
   const lacksBackend = !hasBackend(draft) && (!base.value || draft.backend !== stored.backend);
   const lacksCertificate = mode === "secret" && !draft["tls.secret"].trim();
   const ready = host && fleet && !lacksBackend && !lacksCertificate && JSON.stringify(patch) !== "{}";
-  const expected = loaded && { version: base.value?.version ?? "none", check: base.check };
-  const url = ready && !base.conflicts ? sitePath(tenant, fleet, host) : "";
-  const { result, error: refusal, override, apply } = useSiteWrite("PATCH", url, patch, expected);
   const [passwords, setPasswords] = useState<NewPasswords>(), leave = () => goAfterSave(link(tenant, "sites", fleet, host));
   useUnsaved(!passwords && (!!message || JSON.stringify(draft) !== JSON.stringify(stored)));
-  const probed = useProbedWrite(JSON.stringify([fleet, host, patch]), !!result, async (probe) => {
-    const done = await apply(message || undefined, probe);
-    follow(fleet, done.change, { base: base.value, draft, message });
-    const generated = done.passwords ?? (patch.basic_auth_user && lostPasswords(result));
-    if (generated) setPasswords(generated);
-    else leave();
-    return done.change?.notices;
+  const write = useSiteWrite({
+    method: "PATCH",
+    url: ready ? sitePath(tenant, fleet, host) : "",
+    body: patch,
+    message: message || undefined,
+    base: loaded && base,
+    follow: (change) => follow(fleet, change, { base: base.value, draft, message }),
+    done: (written, preview) => {
+      const generated = written.passwords ?? (patch.basic_auth_user && lostPasswords(preview));
+      if (generated) setPasswords(generated);
+      else leave();
+    },
   });
-  const { busy, error, onSubmit } = useSubmit(probed.apply, base.value);
+  const { preview: result, refusal } = write;
   if (passwords) return <Passwords passwords={passwords} close={leave} />;
 
   const errors = refusal instanceof Problem ? refusal.errors : [], controls = siteControls(form, errors), { input, select, check } = controls;
@@ -117,7 +111,7 @@ function SiteForm({ tenant, place, loaded, fleets }: { tenant: string; place: { 
 
   // The fields have now taken their own errors; the preview shows the rest.
   const marked = controls.placed.size, allMarked = marked > 0 && marked === errors.length;
-  const correction = `Correct the marked ${marked > 1 ? "fields" : "field"}${override ? ", or override" : ""}.`;
+  const correction = `Correct the marked ${marked > 1 ? "fields" : "field"}.`;
   // A deleted site has no documents that could set its TLS mode.
   const merge = (theirs?: Settings) => form.replace(theirs ? mergeDraft(draft, stored, draftFor(theirs)) : { ...draft, "tls.mode": draft["tls.mode"] || "auto" });
   const changes = !!result && (allChanges(result.change ?? {}).length > 0 || !!result.actions?.length);
@@ -132,43 +126,47 @@ function SiteForm({ tenant, place, loaded, fleets }: { tenant: string; place: { 
     return remarks ? `The preview has ${count(remarks, "warning or note", "warnings or notes")}.` : "";
   };
   return (
-    <form class="site-form" onSubmit={onSubmit}>
+    <form class="site-form" onSubmit={write.apply}>
       <div class="split">
         {fields}
         <section class="card preview" aria-label="Preview">
           <h2>Preview</h2>
           <Conflict name="this site" base={base} show={(site) => describeDraft(draftFor(site))} mine={describeDraft(draft)}
-            discard={(theirs) => form.replace(draftFor(theirs))} merge={merge} />
+            unconfirmed={write.unconfirmed} discard={(theirs) => form.replace(draftFor(theirs))} merge={merge} />
           {!ready && <p class="hint">{fleets ? "Enter a hostname and a backend" : "Change a field"} to see the effect. Nothing is saved until you click Apply.</p>}
-          {allMarked ? <p>{correction}</p> : <Trouble error={refusal} />}
-          {override}
+          {allMarked && <p>{correction}</p>}
+          <Refusal of={write} place={{ tenant, fleet }} marked={allMarked} />
           {replaces && <p><Badge state="absent">Warning</Badge> Fleet {fleet} already has this site, so this changes it.</p>}
           <Field label="Message (optional)">{(control) => <input {...control} value={message} placeholder="reason" onInput={(e) => setMessage(e.currentTarget.value)} />}</Field>
           <Effect of={result} message={message} />
         </section>
       </div>
       <div class="card apply">
-        <Trouble error={error} />
-        {probed.question}
-        <div class="actions"><button class="main" disabled={busy || !changes}>Apply</button><small>{status()}</small></div>
+        <Trouble error={write.failure} />
+        {write.unconfirmed && patch.basic_auth_user && <p>If it was saved, the new users' passwords are lost: remove these users, and add them again.</p>}
+        <Question of={write} />
+        <div class="actions"><button class="main" disabled={!write.ready || !changes}>Apply</button><small>{status()}</small></div>
       </div>
     </form>
   );
 }
 
 function Deletion({ tenant, fleet, host }: { tenant: string; fleet: string; host: string }) {
-  const { result, error, override, apply } = useSiteWrite("DELETE", sitePath(tenant, fleet, host), {});
-  const remove = async () => {
-    const done = await apply();
-    showFindings(done.change ?? {});
-    goAfterSave(link(tenant, "sites"));
-  };
+  const { follow } = useFollowedWrite(tenant);
+  const write = useSiteWrite({
+    method: "DELETE",
+    url: sitePath(tenant, fleet, host),
+    body: {},
+    follow: (change) => follow(fleet, change),
+    done: () => goAfterSave(link(tenant, "sites")),
+  });
+  const decision = <div class="actions"><button type="button" class="danger" disabled={!write.ready} onClick={write.apply}>Delete</button></div>;
   return (
     <>
       <p>The proxies of fleet {fleet} stop serving this site.</p>
-      <Trouble error={error} />
-      {override}
-      <Effect of={result} decision={<div class="actions"><Button kind="danger" disabled={!result} work={remove}>Delete</Button></div>} />
+      <Trouble error={write.failure} />
+      <Refusal of={write} place={{ tenant, fleet }} />
+      <Effect of={write.preview} decision={decision} />
       <Command text={`ecpctl expose ${word(host)} --delete --fleet ${word(fleet)}`} />
     </>
   );

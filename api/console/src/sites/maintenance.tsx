@@ -1,9 +1,12 @@
 // Starts or ends a site's maintenance from its page, without the form.
 import { useState } from "preact/hooks";
-import { useProbedWrite } from "../components/findings";
-import { Field, TextFile, useSubmit } from "../components/form";
+import { Conflict } from "../changes/conflict";
+import { Question, Refusal } from "../changes/refusal";
+import { useFollowedWrite } from "../changes/undone";
+import { Field, TextFile } from "../components/form";
 import { Command, Panel, Trouble, word } from "../components/parts";
-import { Effect, sitePath, useSiteWrite } from "./sitewrite";
+import { describeDraft, draftOf } from "./draft";
+import { Effect, type Settings, sitePath, useSiteBase, useSiteWrite } from "./sitewrite";
 
 const defaultPage = `<!doctype html>
 <html lang="en">
@@ -13,24 +16,36 @@ const defaultPage = `<!doctype html>
 <p>Please try again later.</p>
 `;
 
-export function MaintenanceDialog({ tenant, fleet, host, version, action, close }: {
+export function MaintenanceDialog({ tenant, fleet, host, loaded, action, close }: {
   tenant: string; fleet: string; host: string;
-  /** That of the site on the page, or absent if it has been deleted. */
-  version?: string;
+  /** Only the value at the time of opening counts, because the page behind the dialog stays live. */
+  loaded?: Settings;
   action: "start" | "end"; close: () => void;
 }) {
   const [page, setPage] = useState(defaultPage), starts = action === "start", label = "Maintenance page";
-  const url = page.trim() && version ? sitePath(tenant, fleet, host) : "";
-  const { result, error: refusal, override, apply } = useSiteWrite("PATCH", url, { maintenance: starts ? page : null }, { version });
-  const probed = useProbedWrite(page, !!result, async (probe) => {
-    const done = await apply(`${action} the maintenance of ${host}`, probe);
-    close();
-    return done.change?.notices;
+  const url = sitePath(tenant, fleet, host);
+  const base = useSiteBase(url, loaded);
+  const { follow } = useFollowedWrite(tenant);
+  const write = useSiteWrite({
+    method: "PATCH",
+    url: page.trim() ? url : "",
+    body: { maintenance: starts ? page : null },
+    message: `${action} the maintenance of ${host}`,
+    base,
+    follow: (change) => follow(fleet, change),
+    done: close,
   });
-  const { busy, error, onSubmit } = useSubmit(probed.apply);
+  const draftFor = (site?: Settings) => draftOf(host, fleet, site?.spec);
+  const mine = describeDraft({ ...draftFor(base.value), maintenance: starts ? page : "" });
+  const decision = (
+    <>
+      <div class="actions"><button class="main" disabled={!write.ready}>{starts ? "Start" : "End"}</button></div>
+      <Question of={write} />
+    </>
+  );
   return (
     <Panel title={`${starts ? "Start" : "End"} the maintenance of ${host}?`} dismiss="Cancel" close={close}>
-      <form class="form" onSubmit={onSubmit}>
+      <form class="form" onSubmit={write.apply}>
         <p>{starts ? "Visitors get this page with the status 503, until you end the maintenance. A login or an allow list still applies first, and the site keeps its settings." : "The site serves its visitors again."}</p>
         {starts && (
           <Field label={label}>
@@ -42,9 +57,14 @@ export function MaintenanceDialog({ tenant, fleet, host, version, action, close 
             )}
           </Field>
         )}
-        <Trouble error={version ? refusal ?? error : "This site no longer exists."} />
-        {override}
-        <Effect of={result} decision={<><div class="actions"><button class="main" disabled={busy || !result}>{starts ? "Start" : "End"}</button></div>{probed.question}</>} />
+        {base.latest && (
+          // The patch has one field, so there is nothing to merge.
+          <Conflict name="this site" base={base} show={(site) => describeDraft(draftFor(site))} mine={mine}
+            unconfirmed={write.unconfirmed} discard={close} merge={() => {}} />
+        )}
+        <Trouble error={base.latest ? write.failure : "This site no longer exists."} />
+        <Refusal of={write} place={{ tenant, fleet }} />
+        <Effect of={write.preview} decision={decision} />
         <Command text={`ecpctl expose ${word(host)} ${starts ? "--maintenance page.html" : "--without maintenance"} --fleet ${word(fleet)}`} />
       </form>
     </Panel>

@@ -15,7 +15,7 @@ import { Routes } from "../routes/routes";
 import { focusHeading } from "../shell/focus";
 import { Settings } from "./settings";
 import { Backend, Certificate, chosenWindow, duration, Gaps, percent, Protection, SiteHealth, siteName, WindowChoice } from "./siteparts";
-import { sitePath } from "./sitewrite";
+import { settingsOf, sitePath } from "./sitewrite";
 import { ChangeText, Timeline } from "./timeline";
 import type { Fleet, FleetTraffic, Site, SiteBackendTraffic, SiteHistoryEntry } from "../wire";
 
@@ -69,7 +69,7 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
           </div>
         </section>
       )}
-      {dialog && <MaintenanceDialog tenant={tenant} fleet={name} host={main} version={site?.version} action={dialog} close={closeMaintenance} />}
+      {dialog && <MaintenanceDialog tenant={tenant} fleet={name} host={main} loaded={settingsOf(site)} action={dialog} close={closeMaintenance} />}
       {reverting && <RevertDialog tenant={tenant} fleet={name} change={reverting} close={() => setReverting(undefined)} done={finishRevert} />}
       {reverted && <Done tenant={tenant} fleet={name} outcome={reverted} dismiss={() => setReverted("")}>Earlier errors still count until they leave the time range.</Done>}
       {site && !awaitsOrder(readiness) && <Incident tenant={tenant} site={site} revert={setReverting} />}

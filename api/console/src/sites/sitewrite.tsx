@@ -1,58 +1,58 @@
 // A write to a site, with its preview.
 import type { ComponentChildren } from "preact";
-import { useState } from "preact/hooks";
-import { path, Problem, query, send } from "../client/api";
-import { passable } from "../changes/change";
-import { draftOrigins } from "../changes/origins";
+import { path, query, send } from "../client/api";
+import { type Base, useBase } from "../changes/conflict";
+import { draftOrigins, getIfKept } from "../changes/origins";
 import { ChangeSummary, Reach } from "../changes/summary";
-import { isProbeRefusal } from "../components/findings";
-import { useDryRun } from "../components/form";
+import { type Overrides, sendDryRun, useWrite } from "../changes/write";
 import { Advice } from "../components/health";
-import type { SiteChanged, SitePatch } from "../wire";
+import type { Site, SiteChanged, SitePatch } from "../wire";
 
 export function sitePath(tenant: string, fleet: string, host: string): string { return path("tenants", tenant, "fleets", fleet, "sites", host); }
 
-/** The labels of the checkbox that overrides a refusal. */
-const overrides: Record<string, string> = {
-  site_edited: "Overwrite the edit in the site's documents", host_in_use: "Take the hostname from the other route",
-  ...Object.fromEntries(passable.map((code) => [code, "Force this change"])),
-};
+export type Settings = Pick<Site, "version" | "spec">;
 
-/** The site that a write is meant for. */
-interface Expected {
-  /** "none" if the site must not exist. */
-  version?: string;
-  /** Fails if the site has changed. The version does not cover the settings of its Gateway. */
-  check?: () => Promise<void>;
+/** Returns undefined for a site that a form cannot edit. */
+export function settingsOf(site?: Site): Settings | undefined {
+  return site?.spec && { version: site.version, spec: site.spec };
 }
 
-/**
- * Previews a write, and performs it for the expected version, or else for the revision that was previewed.
- * A forced write applies only to the body that was refused.
- */
-export function useSiteWrite(method: string, url: string, body: SitePatch, { version, check }: Expected = {}) {
-  const request = url && url + JSON.stringify([version, body]), [forced, setForced] = useState({ request: "", code: "" });
-  const force = !!request && forced.request === request, [round, setRound] = useState(0);
-  const write = (dry_run: boolean, more?: SitePatch, probe?: string) => {
-    const create = method === "PATCH" && !version;
-    return send<SiteChanged>(method, query(url, { dry_run, content: dry_run, force, probe, create, expect_version: version }), { ...body, ...more });
-  };
-  const { result, error } = useDryRun(request && `${round} ${force} ${request}`, () => write(true).finally(check));
-  const code = force ? forced.code : error instanceof Problem ? error.code : "";
-  const override = overrides[code] && (
-    <label><input type="checkbox" name="force" checked={force} onChange={() => setForced({ request: force ? "" : request, code })} /> {overrides[code]}</label>
+/** Keeps the settings that a form was opened with. The version alone does not cover those of the site's Gateway. */
+export function useSiteBase(url: string, loaded?: Settings): Base<Settings> {
+  return useBase(loaded, () => getIfKept<Site>(url).then(settingsOf));
+}
+
+interface SiteWrite {
+  method: "PATCH" | "DELETE";
+  /** "" while there is nothing to write. */
+  url: string;
+  body: SitePatch;
+  message?: string;
+  /** The site that the user has seen. Without it, the write expects the revision of its preview. */
+  base?: Base<Settings>;
+  /** Gets every result, whereas done gets it only while the form is open. */
+  follow: (change: SiteChanged["change"]) => void;
+  done: (result: SiteChanged, preview: SiteChanged) => void;
+}
+
+export function useSiteWrite({ method, url, body, message, base, follow, done }: SiteWrite) {
+  const version = base && (base.value?.version ?? "none");
+  const isPatch = method === "PATCH";
+  const address = ({ force, probe }: Overrides, dry_run: boolean) => (
+    query(url, { dry_run, content: dry_run, force, probe: isPatch && probe, create: isPatch && !base, expect_version: version })
   );
-  const apply = async (message?: string, probe?: string) => {
-    const affectsOthers = force || !version;
-    try {
-      await check?.();
-      return await write(false, { message, expect_revision: affectsOthers ? result?.change?.revision : undefined }, probe);
-    } catch (e) {
-      if (!isProbeRefusal(e)) setRound(round + 1); // somebody else may have changed the fleet
-      throw e;
-    }
-  };
-  return { result, error, override, apply };
+  return useWrite(url && !base?.conflicts ? JSON.stringify([url, base?.value, body]) : "", {
+    preview: (overrides) => sendDryRun<SiteChanged>(method, address(overrides, true), body).finally(base?.check),
+    write: async (preview, overrides) => {
+      const affectsOthers = !base || overrides.force || overrides.probe === "off";
+      const expect_revision = affectsOthers ? preview.change?.revision : undefined;
+      await base?.check();
+      const result = await send<SiteChanged>(method, address(overrides, false), { ...body, message, expect_revision });
+      follow(result.change);
+      return { result, preview, notices: result.change?.notices };
+    },
+    done: ({ result, preview }) => done(result, preview),
+  });
 }
 
 /** The summary of a write. of is absent until its preview has arrived. */

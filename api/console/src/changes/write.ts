@@ -1,0 +1,145 @@
+// The life of every reviewed write: its preview, the override of a refusal, and the write itself.
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { isTransient, Problem, send } from "../client/api";
+import { showFindings } from "../components/findings";
+import { useDryRun } from "../components/form";
+import type { FieldError } from "../wire";
+import { probeRefusals, refusals } from "./reasons";
+
+/** The query parameters that decide what the node may refuse. */
+export type Overrides = { force: boolean; probe?: string };
+
+export interface Previewed<T> {
+  /** Absent until the preview of the current request has arrived. */
+  preview?: T;
+  /** Why there is no preview. */
+  refusal?: unknown;
+  /** The refusal that the user has chosen to override. */
+  forced?: Problem;
+  toggleForce: () => void;
+  /** Discards the preview and any override, and asks again. */
+  refresh: () => void;
+  /** Differs for each request, refresh and override. */
+  key: string;
+}
+
+/** Sends a dry run. It fails if the write would, also for the one refusal that a dry run has as a notice. */
+export async function sendDryRun<T>(method: string, url: string, body: unknown): Promise<T> {
+  type Noticed = { notices?: FieldError[]; change?: Noticed };
+  const result = await send<T & Noticed>(method, url, body);
+  const notices = [...(result.notices ?? []), ...(result.change?.notices ?? [])];
+  const unfinished = notices.find((notice) => notice.code === "rollout_unfinished");
+  if (unfinished) throw new Problem(409, "rollout_unfinished", unfinished.detail);
+  return result;
+}
+
+/**
+ * Previews a write. `request` identifies its content, and "" previews nothing. Force silences every check, so it
+ * ends when the request or the fleet may have changed.
+ */
+export function usePreview<T>(request: string, run: (overrides: Overrides) => Promise<T>): Previewed<T> {
+  const [round, setRound] = useState(0);
+  const [override, setOverride] = useState<{ subject: string; refusal: Problem }>();
+  const subject = `${round} ${request}`;
+  const forced = override?.subject === subject ? override.refusal : undefined;
+  const key = request && `${!!forced} ${subject}`;
+  // A forced write is not probed, so its preview is.
+  const { result, error } = useDryRun(key, () => run(forced ? { force: true, probe: "refuse" } : { force: false }));
+  return {
+    preview: result,
+    refusal: error,
+    forced,
+    key,
+    toggleForce: () => setOverride(!forced && error instanceof Problem ? { subject, refusal: error } : undefined),
+    refresh: () => setRound((old) => old + 1),
+  };
+}
+
+interface Steps<T, Result> {
+  preview: (overrides: Overrides) => Promise<T>;
+  /** If it overrides anything, it must fail unless the state is still that of the preview. */
+  write: (preview: T, overrides: Overrides) => Promise<Result>;
+  /** Not called if the form has closed, because the user may be in another one by then. */
+  done: (result: Result) => void;
+}
+
+export interface Write<T> extends Previewed<T> {
+  /** Whether there is a preview, and no write is under way. */
+  ready: boolean;
+  /** Also serves as a form's onSubmit. */
+  apply: (event: Event) => void;
+  /** Why the last attempt failed. */
+  failure?: unknown;
+  /** Whether the last attempt may have succeeded without a response. */
+  unconfirmed: boolean;
+  /** The findings that have refused the previewed write, which `applyAnyway` overrides. */
+  findings?: FieldError[];
+  applyAnyway: () => void;
+}
+
+/** Performs a write only as it was previewed, and shows the findings in its result. */
+export function useWrite<T, Result extends { notices?: FieldError[] }>(
+  request: string,
+  { preview: run, write, done }: Steps<T, Result>,
+): Write<T> {
+  const previewed = usePreview(request, run);
+  const { preview, forced, key } = previewed;
+  const [busy, setBusy] = useState(false);
+  const [failed, setFailed] = useState<{ request: string; key: string; error: unknown }>();
+  const isOpen = useRef(true);
+  useLayoutEffect(
+    () => () => {
+      isOpen.current = false;
+    },
+    [],
+  );
+
+  async function attempt(probe: string) {
+    if (busy || !preview) return;
+    setBusy(true);
+    try {
+      const result = await write(preview, { force: !!forced, probe });
+      setFailed(undefined);
+      showFindings(result);
+      if (isOpen.current) done(result);
+    } catch (error) {
+      setFailed({ request, key, error });
+      if (!isProbeRefusal(error)) previewed.refresh(); // somebody else may have changed the fleet
+    } finally {
+      setBusy(false);
+    }
+  }
+
+  const error = busy ? undefined : failed?.error;
+  const unconfirmed = isUnconfirmed(error);
+  const isAsking = isProbeRefusal(error) && failed?.key === key;
+  const isRelevant = unconfirmed || failed?.request === request;
+  return {
+    ...previewed,
+    ready: !!preview && !busy,
+    apply: (event) => {
+      event.preventDefault();
+      attempt("refuse");
+    },
+    failure: isRelevant ? describe(error) : undefined,
+    unconfirmed,
+    findings: isAsking ? (error as Problem).errors : undefined,
+    applyAnyway: () => attempt("off"),
+  };
+}
+
+function isProbeRefusal(error: unknown): boolean {
+  return error instanceof Problem && probeRefusals.includes(error.code);
+}
+
+function isUnconfirmed(error: unknown): boolean {
+  return isTransient(error) || (error instanceof Problem && error.code === "outcome_unknown");
+}
+
+function describe(error: unknown): unknown {
+  if (!(error instanceof Problem)) return error;
+  if (isProbeRefusal(error)) return undefined;
+  if (isUnconfirmed(error)) return `Your change may or may not have been saved: ${error.message}`;
+  const isOutdated = error.code === "revision_conflict" || error.code in refusals;
+  return isOutdated ? "Nothing was changed, because the preview was out of date. Review the new one." : error;
+}

@@ -1,0 +1,67 @@
+//go:build full
+
+package e2e
+
+import "fmt"
+
+// intercept passes the page's requests to a function of the URL and the options, until that calls restore.
+func (b *browser) intercept(what, handler string) {
+	b.t.Helper()
+	b.does(what, fmt.Sprintf(`(() => {
+		const real = fetch, restore = () => { window.fetch = real; };
+		const isWrite = (url, init) => init.method === "PATCH" && !url.includes("dry_run");
+		window.fetch = (url, init) => (%s)(url, init);
+		return "";
+	})()`, handler))
+}
+
+// loseAllResponses also fails the read that follows the dry run.
+func (p *editedSite) loseAllResponses() {
+	p.goTo("sites/edge/" + shopHost + "/edit")
+	p.hasValue("[name=idle_timeout]", ".")
+	p.intercept("fail one read", `async (url, init) => {
+		if (init.method || !url.includes("/sites/")) return real(url, init);
+		restore();
+		throw new TypeError("the connection was reset");
+	}`)
+	p.paste("[name=idle_timeout]", "3h")
+	p.sees("changed object")
+
+	p.intercept("lose every response to Apply", `async (url, init) => {
+		const response = await real(url, init);
+		if (!isWrite(url, init)) return response;
+		// The next timer is the pause before the next attempt.
+		const { setTimeout: slow } = window;
+		window.setTimeout = (f, ms) => { window.setTimeout = slow; return slow(f, ms === 1000 ? 0 : ms); };
+		window.endLoss = restore;
+		throw new TypeError("the connection was reset");
+	}`)
+	p.press("Apply")
+	p.sees("may or may not have been saved", "possibly by your own Apply")
+	p.lacks("Somebody else")
+	p.picture("console-unconfirmed")
+	p.does("end the loss", `endLoss() ?? ""`)
+	p.press("Use the stored version")
+	p.hasValue("[name=idle_timeout]", "^3h$")
+}
+
+// leaveSlowApply fills in another form while an Apply is still waiting for its response.
+func (p *editedSite) leaveSlowApply() {
+	p.intercept("hold the response to Apply", `async (url, init) => {
+		const response = await real(url, init);
+		if (!isWrite(url, init)) return response;
+		restore();
+		await new Promise((resolve) => { window.release = resolve; });
+		return Response.json({...await response.json(), change: {changed: [], notices: [{finding: true, detail: "it has arrived"}]}});
+	}`)
+	p.paste("[name=idle_timeout]", "4h")
+	p.press("Apply")
+	p.does("send the write", `window.release ? "" : "not yet"`)
+	p.goTo("new-site")
+	p.paste("[name=host]", "kept.example.com")
+	p.does("release the response", `release() ?? ""`)
+	p.sees("it has arrived")
+	p.press("Dismiss")
+	p.declines(`document.querySelector(".brand").click()`)
+	p.hasValue("[name=host]", "^kept.example.com$")
+}
