@@ -138,12 +138,11 @@ func (l *Live) revisions(ctx context.Context, list *List, site *explain.Site) (o
 		if !ok || n == 1 || ctx.Err() != nil || later >= maxChanges || l.Now.Sub(at) > maxChangeAge {
 			break
 		}
-		touched := list.touchedSites(previous, rev)
-		if touched == nil { // an older revision must not get the blame for this one
+		t, known := list.touchOf(previous, rev, site.Host)
+		if !known { // an older revision must not get the blame for this one
 			break
 		}
-		t, ok := touched[site.Host]
-		if !ok {
+		if !t.isChange() {
 			continue
 		}
 		entry := wire.SiteHistoryEntry{Kind: wire.SiteChangeRevision, Name: fmt.Sprint(n), At: at, Detail: t.detail, LaterRevisions: later}
@@ -165,12 +164,12 @@ func (l *Live) revisions(ctx context.Context, list *List, site *explain.Site) (o
 	return out
 }
 
-// touchedSites compares two consecutive revisions once, even for concurrent requests, because consoles
-// poll. It returns nil if they are too large.
-func (l *List) touchedSites(previous, rev *fsm.Revision) touches {
+// touchOf compares a site in two revisions once, even for concurrent requests, because consoles poll.
+// It reports false if they are too large.
+func (l *List) touchOf(previous, rev *fsm.Revision, host string) (touch, bool) {
 	l.comparing.Lock()
 	defer l.comparing.Unlock()
-	return l.comparisons.get(previous, rev)
+	return l.comparisons.site(previous, rev, host)
 }
 
 // liveChanges returns the changes of the endpoints and secrets that a site uses.

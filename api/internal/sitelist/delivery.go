@@ -16,8 +16,7 @@ func (l *Live) IsDelivered(list *List, site *explain.Site) bool {
 		return false
 	}
 	for _, after := range l.stepsAfter(complete) {
-		touched := list.touchedSites(before, after)
-		if _, changed := touched[site.Host]; changed || touched == nil {
+		if t, known := list.touchOf(before, after, site.Host); t.isChange() || !known {
 			return false
 		}
 		before = after

@@ -30,11 +30,12 @@ func (c *comparison) findCalledClusters() {
 }
 
 // searchableText returns the encoded settings of a revision, without its backends and its other names.
-// It may leave out the resources that contain none of the clusters.
+// It may leave out the resources that contain none of the clusters, or that the comparison's site does not use.
 func (x *index) searchableText(clusters []string) string {
 	isIrrelevant := func(body []byte) bool {
 		isIn := func(name string) bool { return bytes.Contains(body, []byte(name)) }
-		return x.focus != nil && !slices.ContainsFunc(clusters, isIn) // without a focus, they may be thousands
+		hasFewClusters := x.focus != nil && x.site == "" // otherwise they may be thousands
+		return hasFewClusters && !slices.ContainsFunc(clusters, isIn)
 	}
 	t := &settingsText{seen: map[string]bool{}}
 	for _, l := range x.listeners.items {
@@ -46,6 +47,9 @@ func (x *index) searchableText(clusters []string) string {
 	for _, url := range x.revision.Types() {
 		if url == fsm.TypeListener || !fsm.IsServed(url) {
 			continue
+		}
+		if x.site != "" && (url == fsm.TypeRoute || url == fsm.TypeCluster) {
+			continue // a site's rules have no filter of another table, or of a cluster
 		}
 		for res := range x.revision.Resources(url) {
 			body := res.GetBody()
@@ -66,6 +70,12 @@ func (x *index) searchableText(clusters []string) string {
 			case url == fsm.TypeVirtualHost:
 				t.addHost(body)
 			}
+		}
+	}
+	if x.site != "" {
+		for _, h := range x.hosts.items {
+			t.add(h.table.settings)
+			t.addHost(h.Body)
 		}
 	}
 	return t.String()

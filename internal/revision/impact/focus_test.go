@@ -105,7 +105,7 @@ func checkFocus(t *testing.T, before, after *fsm.Revision) {
 	}
 	whole := compare(before, after, changesBetween(before, after), nil)
 	whole.addPeers()
-	same("Compare", Compare(before, after), whole.result())
+	same("Compare", compareBySite(t, before, after), whole.result())
 	same("ChangedRoutes", renamings(ChangedRoutes(before, after)), renamings(slices.Concat(whole.Changes, whole.Renamed)))
 	losses := whole.losses()
 	same("LostProtections", LostProtections(before, after), losses)
@@ -129,15 +129,7 @@ func checkFocus(t *testing.T, before, after *fsm.Revision) {
 	}
 	got.Bytes = want.Bytes
 	same("SitesAfter", got, want)
-	page := explain.MapQuery{Offset: 2, Limit: 5}
-	fleet := fleetOf(after)
-	describe := explain.Backends(t.Context(), fleet)
-	hasProblem := func(cluster string) bool { return describe(cluster).Problem != "" }
-	gotPage, err := got.Map(t.Context(), fleet, page, func(i int) bool { return slices.ContainsFunc(got.Sites[i].Clusters, hasProblem) })
-	must(t, err)
-	wantPage, err := explain.Map(t.Context(), fleet, page)
-	must(t, err)
-	same("SiteList.Map", gotPage, wantPage)
+	checkPage(t, fleetOf(after), got, explain.MapQuery{Offset: 2, Limit: 5})
 
 	// Probe planning and the certificate guard rely only on these promises.
 	checkPromises(t, before, after, revision.FocusOn(before, after), true)
@@ -234,5 +226,20 @@ func TestFocusFindsPeersBehindStandbys(t *testing.T) {
 	}
 	if changes := Compare(before, after).Changes; len(changes) != 1 || len(changes[0].Peers) != 1 {
 		t.Errorf("the changes are %+v, want one with the peer y.test", changes)
+	}
+}
+
+// checkPage compares a page of the route map from a list of sites with the one from the whole revision.
+func checkPage(t *testing.T, fleet explain.Fleet, list *explain.SiteList, query explain.MapQuery) {
+	t.Helper()
+	describe := explain.Backends(t.Context(), fleet)
+	hasProblem := func(cluster string) bool { return describe(cluster).Problem != "" }
+	mayMove := func(i int) bool { return slices.ContainsFunc(list.Sites[i].Clusters, hasProblem) }
+	got, err := list.Map(t.Context(), fleet, query, mayMove)
+	must(t, err)
+	want, err := explain.Map(t.Context(), fleet, query)
+	must(t, err)
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v:\n got %+v\nwant %+v", query, got, want)
 	}
 }

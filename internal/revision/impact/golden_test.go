@@ -41,7 +41,7 @@ func TestGolden(t *testing.T) {
 			out.addSites(t, before)
 			out.addMap(t, before)
 			out.addPreview("the first revision", Compare(nil, before))
-			out.addPreview(scenario.old+" -> "+scenario.text, Compare(before, after))
+			out.addPreview(scenario.old+" -> "+scenario.text, compareBySite(t, before, after))
 			testkit.Generated(t, "testdata/"+scenario.name+".golden", out.String())
 		})
 	}
@@ -112,6 +112,7 @@ func (r *report) addSites(t *testing.T, rev *fsm.Revision) {
 	t.Helper()
 	list, err := explain.Sites(t.Context(), explained(rev))
 	must(t, err)
+	checkPage(t, explained(rev), list, explain.MapQuery{Limit: 1})
 	r.line("# ", "Sites")
 	for _, s := range list.Sites {
 		r.line("", s.Host, s.URLs, s.Protection, s.Policies, s.Secrets, s.Credentials,
