@@ -259,7 +259,7 @@ func (b *focusBuilder) keepServerNames(chain []byte) {
 // onlyServerName returns "" unless a chain has exactly one server name.
 func onlyServerName(chain []byte) (name string) {
 	for value := range encoded.Values(chain, encoded.ChainMatch, encoded.MatchServerNames) {
-		if name != "" {
+		if name != "" || len(value) == 0 {
 			return ""
 		}
 		name = strings.ToLower(string(value))

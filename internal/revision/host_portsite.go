@@ -26,7 +26,8 @@ func (h Host) OnlySite() (site string) {
 	}
 	for domain := range h.Domains() {
 		name := names.Site(string(domain))
-		if site != "" && name != site {
+		isAnother := site != "" && name != site
+		if isAnother || name == "" {
 			return ""
 		}
 		site = name
