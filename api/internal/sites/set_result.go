@@ -128,7 +128,8 @@ func (s *Service) exportSites(c *rest.Call, st *fsm.State) (any, error) {
 	rev, _ := st.Revision(f.GetTenant(), f.GetName(), 0)
 	states := s.siteStates(st, f.GetTenant(), rev)
 	out := wire.SiteExport{Tenant: f.GetTenant(), Fleet: f.GetName(), Revision: f.GetRevision()}
-	out.Set, out.Warnings = site.Export(f.GetName(), documentIDs(rev), fleetstate.Documents(rev), only, func(host string) site.State {
+	documents := fleetstate.Documents(rev)
+	out.Set, out.Warnings = site.Export(f.GetName(), documentIDs(rev), documents, only, func(host string) site.State {
 		state := states(host)
 		state.Issuer = certificates.ExplicitIssuer(st, f.GetTenant(), host)
 		return state
