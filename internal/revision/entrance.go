@@ -43,7 +43,7 @@ func (r *Reader) Entrances(l *Listener) []*Entrance {
 		return nil
 	}
 	if l.Generated {
-		setOtherNames(entrances)
+		setOtherNames(entrances, l.skippedNames)
 	}
 	return entrances
 }
@@ -86,7 +86,7 @@ func (e *Entrance) add(c *Chain) {
 	}
 }
 
-func setOtherNames(entrances []*Entrance) {
+func setOtherNames(entrances []*Entrance, skippedNames []string) {
 	var named names.ServerNames[*Chain]
 	for _, e := range entrances {
 		if e.unnamed == nil {
@@ -94,6 +94,9 @@ func setOtherNames(entrances []*Entrance) {
 		}
 		if named == nil {
 			named = serverNamesOf(entrances)
+			for _, name := range skippedNames {
+				named[name] = nil
+			}
 		}
 		e.otherNames = named
 	}

@@ -83,7 +83,8 @@ func (r *Reader) WithFocus(f *Focus) *Reader {
 }
 
 // SkipChains makes the reader leave out the generated chains with one server name, in lower case, for
-// which skip returns true. The caller must know that the other chains do not depend on them.
+// which skip returns true. Each must be an entrance of its own. Its name still counts for
+// [Host.IsRepetition].
 func (r *Reader) SkipChains(skip func(listener, serverName string) bool) { r.skipsChain = skip }
 
 // omitsHost reports whether a generated virtual host is left out.
@@ -109,12 +110,15 @@ func isOfPortSite(host []byte) bool {
 }
 
 // withoutOmittedChains returns the stored body of a generated listener with only the chains to read.
-func (r *Reader) withoutOmittedChains(name string, listener []byte) (out []byte) {
+func (r *Reader) withoutOmittedChains(l *Listener, body []byte) (out []byte) {
 	omits := func(serverName string) bool {
-		isSkipped := serverName != "" && r.skipsChain != nil && r.skipsChain(name, serverName)
+		isSkipped := serverName != "" && r.skipsChain != nil && r.skipsChain(l.Name, serverName)
+		if isSkipped {
+			l.skippedNames = append(l.skippedNames, serverName)
+		}
 		return isSkipped || r.focus.Omits(serverName)
 	}
-	for number, field := range encoded.Fields(listener) {
+	for number, field := range encoded.Fields(body) {
 		if number != encoded.ListenerChains || !omits(onlyServerName(encoded.First(field, number))) {
 			out = append(out, field...)
 		}

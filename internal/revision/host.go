@@ -87,22 +87,13 @@ func (h Host) HasMatcher() bool { return encoded.Last(h.Body, encoded.HostMatche
 // listener of a Gateway either rejects the names of the others, or serves them for clients without SNI.
 // A site :PORT repeats its routes for the names that need the ACME challenge.
 func (h Host) IsRepetition() bool {
-	if isMisdirected(h.Body) {
+	if string(encoded.Last(h.Body, encoded.HostName)) == generated.MisdirectedHost {
 		return true
 	}
 	if h.PortSite() != "" {
 		return string(encoded.Last(h.Body, encoded.HostDomains)) != "*"
 	}
-	return h.IsShadowed()
-}
-
-// IsShadowed reports whether the host is a repetition only because another entrance has a chain for
-// one of its names.
-func (h Host) IsShadowed() bool {
 	if h.entrance == nil || len(h.entrance.otherNames) == 0 {
-		return false
-	}
-	if isMisdirected(h.Body) || h.PortSite() != "" {
 		return false
 	}
 	for domain := range h.Domains() {

@@ -23,6 +23,9 @@ type Listener struct {
 	Settings *listenerv3.Listener
 	// Chains has the ordinary filter chains in their order, and then the default one.
 	Chains []*Chain
+
+	// skippedNames has the server names of the chains that [Reader.SkipChains] leaves out.
+	skippedNames []string
 }
 
 // Chain is a filter chain.
@@ -58,7 +61,7 @@ func (r *Reader) Listeners() iter.Seq[*Listener] {
 func (r *Reader) Listener(res *fsmpb.Resource) *Listener {
 	l := &Listener{Name: res.GetName(), Generated: r.revision.IsGenerated(res.GetName()), Settings: &listenerv3.Listener{}}
 	if l.Generated && (r.focus != nil || r.skipsChain != nil) {
-		res = &fsmpb.Resource{Name: l.Name, Body: r.withoutOmittedChains(l.Name, res.GetBody())}
+		res = &fsmpb.Resource{Name: l.Name, Body: r.withoutOmittedChains(l, res.GetBody())}
 	}
 	body := ListenerBody(r.revision, res)
 	if !r.mayScan(body) {

@@ -109,7 +109,7 @@ func (m *mapper) skipsEntrance(e *revision.Entrance) bool {
 
 // addOrdinaryHost adds a virtual host that has been counted already.
 func (m *mapper) addOrdinaryHost(in *entrance, config routeConfig, host revision.Host) {
-	if m.isPageFull() {
+	if m.isPageFull() || host.IsRepetition() {
 		return
 	}
 	counted := m.out

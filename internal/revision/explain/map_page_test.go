@@ -74,7 +74,8 @@ func TestPageFromListEqualsMap(t *testing.T) {
 			documents = documents[:1]
 		}
 		routes, listeners := g.namedSites()
-		documents[0] = strings.Replace(documents[0], "listeners: [", "listeners: ["+strings.Join(append(listeners, ""), ", "), 1)
+		added := strings.Join(append(listeners, ""), ", ")
+		documents[0] = strings.Replace(documents[0], "listeners: [", "listeners: ["+added, 1)
 		fleet := translate(t, validator, append(documents, routes...)...)
 		list, err := Sites(t.Context(), fleet)
 		must(t, err)
@@ -96,30 +97,29 @@ func TestPageFromListEqualsMap(t *testing.T) {
 	}
 }
 
-// A listener without a hostname repeats the sites of the others, which only their own chains reveal.
-func TestPageFromListKeepsChainsThatShadow(t *testing.T) {
-	t.Parallel()
-	const tls = "protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: cert}]}"
-	listeners := []string{"{name: any, " + tls + "}"}
-	var documents []string
-	for _, name := range []string{"a", "b", "c", "d"} {
-		listeners = append(listeners, fmt.Sprintf("{name: %s, hostname: %[1]s.test, %s}", name, tls))
-		documents = append(documents, object("HTTPRoute", name, "",
-			"parentRefs: [{name: gw}], hostnames: ["+name+".test], rules: [{backendRefs: [{name: a, port: 80}]}]"))
+// ingressSites is like httpsSites. The listener without a hostname comes first, and repeats every site.
+func ingressSites(t *testing.T, n int) Fleet {
+	t.Helper()
+	texts := []string{object("Gateway", "gw", "ecp.internal/ingress-classes: nginx",
+		`gatewayClassName: any, allowedListeners: {namespaces: {from: All}},
+		listeners: [{name: http, protocol: HTTP, port: 80},
+			{name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: cert}]}}]`)}
+	for i := range n {
+		texts = append(texts, fmt.Sprintf(`{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: s%d},
+			spec: {ingressClassName: nginx, tls: [{hosts: [s%[1]d.test], secretName: cert}], rules: [{host: s%[1]d.test,
+				http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: a, port: {number: 80}}}}]}}]}}`, i))
 	}
-	gateway := object("Gateway", "gw", "", "gatewayClassName: any, listeners: ["+strings.Join(listeners, ", ")+"]")
-	fleet := translate(t, document.NewValidator(), append(documents, gateway)...)
-	list, err := Sites(t.Context(), fleet)
-	must(t, err)
-	checkPages(t, fleet, list)
+	return translate(t, document.NewValidator(), texts...)
 }
 
 func TestPageFromListDecodesNoLaterSite(t *testing.T) {
 	t.Parallel()
-	steps := func(sites int) (n int) {
-		fleet := httpsSites(t, sites)
+	steps := func(fleet Fleet, sites int) (n int) {
 		list, err := Sites(t.Context(), fleet)
 		must(t, err)
+		if len(list.Sites) < sites {
+			t.Fatalf("the fleet has only %d sites", len(list.Sites))
+		}
 		checkPages(t, fleet, list)
 		hasProblem := backendProblems(t, fleet, list)
 		fleet.Reserve = func(int) error {
@@ -130,7 +130,9 @@ func TestPageFromListDecodesNoLaterSite(t *testing.T) {
 		must(t, err)
 		return n
 	}
-	if few, many := steps(10), steps(40); many > few {
-		t.Errorf("a page takes %d steps among 40 sites, and %d among 10", many, few)
+	for name, fleetOf := range map[string]func(*testing.T, int) Fleet{"routes": httpsSites, "Ingresses": ingressSites} {
+		if few, many := steps(fleetOf(t, 10), 10), steps(fleetOf(t, 40), 40); many > few {
+			t.Errorf("%s: a page takes %d steps among 40 sites, and %d among 10", name, many, few)
+		}
 	}
 }

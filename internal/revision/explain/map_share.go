@@ -6,7 +6,6 @@ import (
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 
-	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/gateway/generated"
 	"github.com/org/envoy-control-plane/internal/revision"
 )
@@ -57,7 +56,6 @@ func (t *tally) addHost(in *entrance, host revision.Host) {
 	}
 	t.current = nil
 	if host.IsRepetition() {
-		t.addRepetition(host)
 		return
 	}
 	if name := host.OnlySite(); name != "" {
@@ -73,16 +71,6 @@ func (t *tally) addHost(in *entrance, host revision.Host) {
 	t.current.secrets = appendNew(t.current.secrets, in.secrets...)
 	if len(in.source.Chains) > 1 || !host.IsSite() || host.HasMatcher() {
 		t.current.isRequired = true
-	}
-}
-
-// addRepetition handles a host without rows, which would get some if the chain that shadows it were skipped.
-func (t *tally) addRepetition(host revision.Host) {
-	if !host.IsShadowed() {
-		return
-	}
-	for domain := range host.Domains() {
-		t.site(names.Site(string(domain))).isRequired = true
 	}
 }
 
@@ -135,7 +123,7 @@ func (t *tally) shareOf(site *Site) mapShare {
 		_, listed := slices.BinarySearch(site.Clusters, cluster)
 		return !listed
 	}
-	isWildcard := strings.Contains(site.Host, "*") // its chain shadows the hosts of other sites
+	isWildcard := strings.Contains(site.Host, "*") // the clients of other sites may reach its chain
 	if tallied.isRequired || isWildcard || slices.ContainsFunc(tallied.clusters, isUnlisted) {
 		return mapShare{}
 	}
