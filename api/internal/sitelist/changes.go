@@ -138,11 +138,12 @@ func (l *Live) revisions(ctx context.Context, list *List, site *explain.Site) (o
 		if !ok || n == 1 || ctx.Err() != nil || later >= maxChanges || l.Now.Sub(at) > maxChangeAge {
 			break
 		}
-		t, known := list.touchOf(previous, rev, site.Host)
-		if !known { // an older revision must not get the blame for this one
+		touched := list.touchedSites(previous, rev)
+		if touched == nil { // an older revision must not get the blame for this one
 			break
 		}
-		if !t.isChange() {
+		t, ok := touched[site.Host]
+		if !ok {
 			continue
 		}
 		entry := wire.SiteHistoryEntry{Kind: wire.SiteChangeRevision, Name: fmt.Sprint(n), At: at, Detail: t.detail, LaterRevisions: later}
@@ -164,12 +165,12 @@ func (l *Live) revisions(ctx context.Context, list *List, site *explain.Site) (o
 	return out
 }
 
-// touchOf compares a site in two revisions once, even for concurrent requests, because consoles poll.
-// It reports false if they are too large.
-func (l *List) touchOf(previous, rev *fsm.Revision, host string) (touch, bool) {
+// touchedSites compares two consecutive revisions once, even for concurrent requests, because consoles
+// poll. It returns nil if they are too large.
+func (l *List) touchedSites(previous, rev *fsm.Revision) touches {
 	l.comparing.Lock()
 	defer l.comparing.Unlock()
-	return l.comparisons.site(previous, rev, host)
+	return l.comparisons.get(previous, rev)
 }
 
 // liveChanges returns the changes of the endpoints and secrets that a site uses.

@@ -1,7 +1,6 @@
 package sitelist
 
 import (
-	"fmt"
 	"runtime"
 	"testing"
 
@@ -25,10 +24,10 @@ func TestComparisonsOutliveLists(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, _ := list.touchOf(first, second, "shop"); got.detail != "moved" {
+		if list.touchedSites(first, second)["shop"].detail != "moved" {
 			t.Errorf("the list of revision %d compares the revisions again", latest.Info.Revision)
 		}
-		if restored, known := list.touchOf(first, emptyRevision(2), "shop"); !known || restored.isChange() {
+		if restored := list.touchedSites(first, emptyRevision(2)); restored == nil || len(restored) > 0 {
 			t.Errorf("another revision with the same number has the changes %v", restored)
 		}
 	}
@@ -53,27 +52,6 @@ func TestComparisonsAreLimited(t *testing.T) {
 		runtime.GC()
 		return size() == 0
 	})
-}
-
-func TestOnlyManySitesCauseAWholeComparison(t *testing.T) {
-	withDocuments := func() *fsm.Revision {
-		return fsm.NewRevision(&fsmpb.Revision{}, []*fsmpb.Resource{{TypeUrl: fsm.TypeDocument, Name: "Gateway/default/gw"}})
-	}
-	c, before, after := newComparisons(), kept(t, withDocuments()), kept(t, withDocuments())
-	key := pairOf(before, after)
-	for i := range maxSingleSites + 1 {
-		for range 2 { // a console polls
-			if got, known := c.site(before, after, fmt.Sprint("s", i)); !known || got.isChange() {
-				t.Errorf("site %d has the change %+v (known: %t)", i, got, known)
-			}
-		}
-		if isWhole := c.pairs.Contains(key); isWhole != (i == maxSingleSites) {
-			t.Errorf("after %d sites, all are compared: %t", i+1, isWhole)
-		}
-	}
-	if want := (touches{}).size(); c.size != want {
-		t.Errorf("the comparisons have %d bytes, want %d without the single sites", c.size, want)
-	}
 }
 
 func TestChangedBackendKeepsTheList(t *testing.T) {

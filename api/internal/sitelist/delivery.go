@@ -16,7 +16,8 @@ func (l *Live) IsDelivered(list *List, site *explain.Site) bool {
 		return false
 	}
 	for _, after := range l.stepsAfter(complete) {
-		if t, known := list.touchOf(before, after, site.Host); t.isChange() || !known {
+		touched := list.touchedSites(before, after)
+		if _, changed := touched[site.Host]; changed || touched == nil {
 			return false
 		}
 		before = after

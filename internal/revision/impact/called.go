@@ -30,12 +30,11 @@ func (c *comparison) findCalledClusters() {
 }
 
 // searchableText returns the encoded settings of a revision, without its backends and its other names.
-// It may leave out the resources that contain none of the clusters, or that the comparison's site does not use.
+// It may leave out the resources that contain none of the clusters.
 func (x *index) searchableText(clusters []string) string {
 	isIrrelevant := func(body []byte) bool {
 		isIn := func(name string) bool { return bytes.Contains(body, []byte(name)) }
-		hasFewClusters := x.focus != nil && x.site == "" // otherwise they may be thousands
-		return hasFewClusters && !slices.ContainsFunc(clusters, isIn)
+		return x.focus != nil && !slices.ContainsFunc(clusters, isIn) // without a focus, they may be thousands
 	}
 	t := &settingsText{seen: map[string]bool{}}
 	for _, l := range x.listeners.items {
@@ -47,9 +46,6 @@ func (x *index) searchableText(clusters []string) string {
 	for _, url := range x.revision.Types() {
 		if url == fsm.TypeListener || !fsm.IsServed(url) {
 			continue
-		}
-		if x.site != "" && (url == fsm.TypeRoute || url == fsm.TypeCluster) {
-			continue // a site's rules have no filter of another table, or of a cluster
 		}
 		for res := range x.revision.Resources(url) {
 			body := res.GetBody()
@@ -70,12 +66,6 @@ func (x *index) searchableText(clusters []string) string {
 			case url == fsm.TypeVirtualHost:
 				t.addHost(body)
 			}
-		}
-	}
-	if x.site != "" {
-		for _, h := range x.hosts.items {
-			t.add(h.table.settings)
-			t.addHost(h.Body)
 		}
 	}
 	return t.String()

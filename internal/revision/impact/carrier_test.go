@@ -133,7 +133,7 @@ func TestCarriersThemselves(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			before := c.via.resources(t, c.table, "stat_prefix: s")
-			check(t, compareBySite(t, revisionOf(t, before...), revisionOf(t, replaceInEach(before, c.old, c.text)...)), c.changes, c.unsafe)
+			check(t, Compare(revisionOf(t, before...), revisionOf(t, replaceInEach(before, c.old, c.text)...)), c.changes, c.unsafe)
 		})
 	}
 }

@@ -45,8 +45,6 @@ type comparison struct {
 	unchanged map[resourceID]ends
 	// focus omits the sites that the change cannot affect. It may be nil.
 	focus *revision.Focus
-	// site is set if only the changes of that site are wanted; see [ChangesOfSite].
-	site string
 	// called has the changed clusters that are more than a backend, such as an authorization server.
 	called []string
 	chains map[[2]*revision.Chain]differences

@@ -105,7 +105,7 @@ func checkFocus(t *testing.T, before, after *fsm.Revision) {
 	}
 	whole := compare(before, after, changesBetween(before, after), nil)
 	whole.addPeers()
-	same("Compare", compareBySite(t, before, after), whole.result())
+	same("Compare", Compare(before, after), whole.result())
 	same("ChangedRoutes", renamings(ChangedRoutes(before, after)), renamings(slices.Concat(whole.Changes, whole.Renamed)))
 	losses := whole.losses()
 	same("LostProtections", LostProtections(before, after), losses)

@@ -70,7 +70,7 @@ func TestExposedSites(t *testing.T) {
 				return revisionOf(t, `a.test targets: ["10.0.0.5:80"]`+plain, `b.test targets: ["10.0.0.6:80"]`+secure,
 					`*.wild.test targets: ["10.0.0.4:80"]`+plain, step)
 			}
-			check(t, compareBySite(t, with(c.before), with(c.after)), c.changes, c.unsafe)
+			check(t, Compare(with(c.before), with(c.after)), c.changes, c.unsafe)
 		})
 	}
 	check(t, Compare(nil, revisionOf(t, fresh+secure)), withTLS, "")
@@ -136,14 +136,14 @@ func TestHTTPRoutes(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			check(t, compareBySite(t, with(t, c.before, "--"), with(t, c.after, "--")), c.changes, c.unsafe)
+			check(t, Compare(with(t, c.before, "--"), with(t, c.after, "--")), c.changes, c.unsafe)
 		})
 	}
-	check(t, compareBySite(t, with(t, api(useScript), "-- 1"), with(t, api(useScript), "-- 2")), "a.test /api [O] filter script changed", "script")
+	check(t, Compare(with(t, api(useScript), "-- 1"), with(t, api(useScript), "-- 2")), "a.test /api [O] filter script changed", "script")
 
 	open := []string{twoPorts, httpRoute("a", "a.test", api(""))}
 	invalid := object("SecurityPolicy", "a", "targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}], basicAuth: {users: {name: missing}}")
-	check(t, compareBySite(t, revisionOf(t, open...), revisionOf(t, append(open, invalid)...)),
+	check(t, Compare(revisionOf(t, open...), revisionOf(t, append(open, invalid)...)),
 		strings.Replace(failure, "[B]", "[BS] invalid policy added;", 1), "invalid policy")
 }
 

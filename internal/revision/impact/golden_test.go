@@ -41,7 +41,7 @@ func TestGolden(t *testing.T) {
 			out.addSites(t, before)
 			out.addMap(t, before)
 			out.addPreview("the first revision", Compare(nil, before))
-			out.addPreview(scenario.old+" -> "+scenario.text, compareBySite(t, before, after))
+			out.addPreview(scenario.old+" -> "+scenario.text, Compare(before, after))
 			testkit.Generated(t, "testdata/"+scenario.name+".golden", out.String())
 		})
 	}

@@ -48,7 +48,7 @@ func TestSafeChangesKeepAccess(t *testing.T) {
 			edited[random.IntN(len(edited))]++
 		}
 		before, after := randomFleet(t, choices), randomFleet(t, edited)
-		d := compareBySite(t, before, after)
+		d := Compare(before, after)
 		if d.Unsafe == "" && d.Changes != nil {
 			safe++
 		}
