@@ -22,10 +22,38 @@ func (c *comparison) findCalledClusters() {
 	}
 	clusters := slices.Sorted(maps.Keys(c.changed[fsm.TypeCluster]))
 	text := c.before.searchableText(clusters)
+	excerpt := excerptFor(text, clusters)
 	for _, name := range clusters {
-		if c.charge(len(text)/searchRatio) && mentions(text, name) {
+		if c.charge(len(text)/searchRatio) && strings.Contains(excerpt, name) && mentions(text, name) {
 			c.called = append(c.called, name)
 		}
+	}
+}
+
+// excerptFor returns the parts of a text that can contain one of some sorted names. Generated clusters
+// start alike and are rare in settings, so a change of thousands needs only one search of the whole text.
+func excerptFor(text string, names []string) string {
+	prefix, longest := names[0], 0
+	for !strings.HasPrefix(names[len(names)-1], prefix) {
+		prefix = prefix[:len(prefix)-1]
+	}
+	if prefix == "" {
+		return text
+	}
+	for _, name := range names {
+		longest = max(longest, len(name))
+	}
+	var excerpt strings.Builder
+	for from, copied := 0, 0; ; {
+		at := strings.Index(text[from:], prefix)
+		if at < 0 {
+			return excerpt.String()
+		}
+		at += from
+		end := min(at+longest, len(text))
+		excerpt.WriteString(text[max(at, copied):end])
+		copied = end
+		from = at + 1
 	}
 }
 
