@@ -64,11 +64,14 @@ func (l *List) WithBackend(ctx context.Context, fleet explain.Fleet, sites []*ex
 }
 
 // BackendProblems returns a function that reports whether a backend of the site at a position in the list
-// has a problem.
+// may have a problem.
 func (l *List) BackendProblems(ctx context.Context, fleet explain.Fleet) func(position int) bool {
 	index := l.backendIndex(ctx, fleet)
 	describe := l.Backends(ctx, fleet)
-	hasProblem := func(cluster string) bool { return describe(cluster).Problem != "" }
+	hasProblem := func(cluster string) bool {
+		backend := describe(cluster)
+		return backend.Problem != "" || len(backend.Endpoints) == 0 // the decoder may have been stopped
+	}
 	return func(i int) bool {
 		return index.sites[i].mayFail && slices.ContainsFunc(l.Sites[i].Clusters, hasProblem)
 	}

@@ -2,8 +2,9 @@ package sitelist
 
 import (
 	"context"
-	"hash/maphash"
 	"slices"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
@@ -19,17 +20,40 @@ type cachedBackend struct {
 }
 
 // lookup reports whether a fleet still has the result that was recorded.
-type lookup func(explain.Fleet) (isUnchanged bool)
+type lookup func(*liveState) (isUnchanged bool)
 
-func (c *cachedBackend) isValidFor(fleet explain.Fleet) bool {
-	return !slices.ContainsFunc(c.lookups, func(isUnchanged lookup) bool { return !isUnchanged(fleet) })
+func (c *cachedBackend) isValidFor(live *liveState) bool {
+	return !slices.ContainsFunc(c.lookups, func(isUnchanged lookup) bool { return !isUnchanged(live) })
+}
+
+// liveState answers the lookups of one request. Many clusters may share a service, so it reads each once.
+type liveState struct {
+	explain.Fleet
+
+	services map[string]servedEndpoints
+}
+
+type servedEndpoints struct {
+	body []byte
+	hash uint64
+}
+
+func (s *liveState) endpoints(service string) servedEndpoints {
+	served, known := s.services[service]
+	if !known {
+		body := s.Endpoints(service)
+		served = servedEndpoints{body, xxhash.Sum64(body)}
+		s.services[service] = served
+	}
+	return served
 }
 
 // Backends is like [explain.Backends], but decodes a cluster again only if its description may have
 // changed. A search asks about every cluster for each key that is typed.
 func (l *List) Backends(ctx context.Context, fleet explain.Fleet) func(cluster string) wire.SiteBackend {
 	var lookups []lookup
-	describe := explain.Backends(ctx, recording(fleet, &lookups))
+	live := &liveState{Fleet: fleet, services: map[string]servedEndpoints{}}
+	describe := explain.Backends(ctx, live.recording(&lookups))
 	// describe remembers its results, and then repeats no lookup.
 	described := map[string]wire.SiteBackend{}
 	return func(cluster string) wire.SiteBackend {
@@ -37,7 +61,7 @@ func (l *List) Backends(ctx context.Context, fleet explain.Fleet) func(cluster s
 			return b
 		}
 		stored, _ := l.backends.Load(cluster)
-		if cached, ok := stored.(*cachedBackend); ok && cached.isValidFor(fleet) {
+		if cached, ok := stored.(*cachedBackend); ok && cached.isValidFor(live) {
 			return cached.backend
 		}
 		lookups = nil
@@ -97,23 +121,23 @@ func (l *List) inheritBackends(ctx context.Context, fleet explain.Fleet, earlier
 }
 
 // recording returns a fleet that appends each of its lookups to a list.
-func recording(fleet explain.Fleet, lookups *[]lookup) explain.Fleet {
-	seed := maphash.MakeSeed()
+func (s *liveState) recording(lookups *[]lookup) explain.Fleet {
+	fleet := s.Fleet
 	out := fleet
 	out.Endpoints = func(service string) []byte {
-		body := fleet.Endpoints(service)
-		hash := maphash.Bytes(seed, body) // the cache must not keep replaced endpoints in memory
-		*lookups = append(*lookups, func(f explain.Fleet) bool { return maphash.Bytes(seed, f.Endpoints(service)) == hash })
-		return body
+		served := s.endpoints(service)
+		hash := served.hash // the cache must not keep replaced endpoints in memory
+		*lookups = append(*lookups, func(now *liveState) bool { return now.endpoints(service).hash == hash })
+		return served.body
 	}
 	out.HasSecret = func(name string) bool {
 		exists := fleet.HasSecret(name)
-		*lookups = append(*lookups, func(f explain.Fleet) bool { return f.HasSecret(name) == exists })
+		*lookups = append(*lookups, func(now *liveState) bool { return now.HasSecret(name) == exists })
 		return exists
 	}
 	out.Discrepancy = func(typeURL, name string) string {
 		text := discrepancy(fleet, typeURL, name)
-		*lookups = append(*lookups, func(f explain.Fleet) bool { return discrepancy(f, typeURL, name) == text })
+		*lookups = append(*lookups, func(now *liveState) bool { return discrepancy(now.Fleet, typeURL, name) == text })
 		return text
 	}
 	return out

@@ -49,7 +49,10 @@ type entry struct {
 	list     *List
 }
 
-func (e entry) size() int { return 256 + e.list.Bytes }
+// backendBytes is the allowance for a site's part of the index of backends, and for their descriptions.
+const backendBytes = 512
+
+func (e entry) size() int { return 256 + e.list.Bytes + backendBytes*len(e.list.Sites) }
 
 // sitesOf returns the sites of another revision, and reuses those of the entry, which may be empty.
 func (e entry) sitesOf(ctx context.Context, fleet explain.Fleet) (*explain.SiteList, error) {
