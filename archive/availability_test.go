@@ -560,6 +560,33 @@ func wantDaysAddUp(t *testing.T, days, months []wire.ReportedAvailability) {
 	}
 }
 
+func TestAvailabilityStartsWithFirstProxy(t *testing.T) {
+	t.Parallel()
+	midnight := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -3)
+	dsn, l := local.TestDatabase(t), newLogAt(t, "c", "e", midnight.Add(-time.Hour))
+	w := l.start(dsn, 1)
+	l.putFleet("default", "edge", "ann")
+	l.advance(19 * time.Hour)
+	l.report(connected("p1", 1), connected("p2", 2))
+	l.advance(time.Hour)
+	l.report(disconnected("p1", 1), disconnected("p2", 2))
+	l.advance(62 * time.Second)
+	l.report(connected("p1", 3), connected("p2", 4))
+	open(t, dsn).digested(l)
+	w.reads()
+
+	query := wire.ReportQuery{Since: midnight, Until: midnight.AddDate(0, 0, 2), Interval: "day", Limit: 1}
+	days := everything(t, query, w.Availability)
+	if len(days) != 2 || !days[0].FirstProxy.IsZero() {
+		t.Fatalf("want two days, of which the later one is whole: %+v", days)
+	}
+	first := days[1]
+	down := (1 - first.Availability) * first.To.Sub(first.FirstProxy).Seconds()
+	if math.Abs(down-62) > 1 {
+		t.Errorf("each of 2 proxies was down for 62 s, but %+v means %.0f s", first, down)
+	}
+}
+
 func TestAvailabilityIntervals(t *testing.T) {
 	t.Parallel()
 	dsn, l := local.TestDatabase(t), newLog(t, "c", "e")

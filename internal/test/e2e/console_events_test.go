@@ -27,11 +27,12 @@ func TestConsoleFindsOldEvents(t *testing.T) {
 			t.Fatalf("create a fleet: %d %s, %v", status, body, err)
 		}
 	}
-	c.reported(c.database, "SELECT count(*) FROM fleet_events WHERE fleet = 'hay-209'")
+	put(t, c.urls[0]+"/api/v1/tenants/default/endpoints/web", `{"endpoints": []}`)
+	c.reported(c.database, "SELECT count(*) FROM fleet_events WHERE kind = 'endpoints_put'")
 
 	b := openConsole(t, c.nodes[0].URL())
 	b.press("Events")
-	b.sees("hay-209 fleet created")
+	b.sees("hay-209 fleet created", "endpoints web saved")
 	b.paste(`input[type="search"]`, "needle")
 	b.sees("The search covers only the 200 events on this page", "No matching events")
 	b.accessible()

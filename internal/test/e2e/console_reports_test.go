@@ -225,6 +225,17 @@ func TestConsoleReports(t *testing.T) {
 	b.sees("meets 99.9 %", "reports proxies --fleet mesh")
 	wantSameCSV(c, b, "Proxies by build", ",test/20,0.0000002,0\r\n")
 
+	// Two proxies have existed for a quarter of the day, and each was down for 62 s.
+	b.does("report a fleet that starts in the evening", `(() => {
+		const real = fetch, day = new Date(Date.now() - 864e5).toISOString().slice(0, 10), down = 2 * 62 / 86400;
+		const row = {fleet: "edge", from: day + "T00:00:00Z", first_proxy: day + "T18:00:00Z", to: day + "T24:00:00Z",
+			connected: 0.5 - down, disconnected: down};
+		window.fetch = async (url, init) => /reports.availability/.test(url) ? Response.json({items: [row]}) : real(url, init);
+		location.hash = "#/default/reports?fleet=edge&period=30d";
+		return "";
+	})()`)
+	b.sees("1 min down per proxy")
+
 	b.does("open a bad link", `location.hash = "#/default/reports?period=soon", ""`)
 	b.sees("unknown period")
 }

@@ -117,5 +117,7 @@ function sentence({ kind, data }: Pick<Event, "kind" | "data">): string {
     case "endpoints_discovered": return `source ${d.source} updated the endpoints of ${few(d.services.map((s: any) => s.service))}`;
   }
   const [, subject, verb] = /^(.*)_(\w+)$/.exec(kind) ?? ["", kind, ""];
-  return [subject.replace(/^agent$/, "machine").replaceAll("_", " "), d.proxy ?? d.service ?? d.name, verb === "put" ? (d.created ? "created" : "changed") : verb].filter(Boolean).join(" ");
+  // Only the events of tenants and fleets tell a creation from a change.
+  const written = d.created ? "created" : subject === "tenant" || subject === "fleet" ? "changed" : "saved";
+  return [subject.replace(/^agent$/, "machine").replaceAll("_", " "), d.proxy ?? d.service ?? d.name, verb === "put" ? written : verb].filter(Boolean).join(" ");
 }

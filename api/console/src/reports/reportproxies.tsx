@@ -11,13 +11,11 @@ import type { ReportedAvailability, ReportedProxies } from "../wire";
 
 const target = 0.999;
 
-type Presence = ReportedAvailability | ReportedProxies;
-
-function dayOf(row: Presence): string {
+function dayOf(row: ReportedAvailability | ReportedProxies): string {
   return row.from.slice(0, 10);
 }
 
-/** The share of their time for which proxies were connected, over the milliseconds that some rows cover. */
+/** The share of their time for which proxies were connected, and the milliseconds for which the average proxy existed. */
 interface Uptime { share: number; covered: number }
 
 /** Formats the time for which the average proxy was disconnected. */
@@ -26,16 +24,19 @@ function downtime({ share, covered }: Uptime): string {
 }
 
 /** Weights each row by its proxies' time, as the archive does for a month. The mean of the days would differ. */
-function uptimeOf(rows: Presence[]): Uptime | undefined {
-  const length = (row: Presence) => Date.parse(row.to) - Date.parse(row.from);
-  const up = sum(rows, (row) => row.connected * length(row));
-  const down = sum(rows, (row) => row.disconnected * length(row));
-  const covered = sum([...groupBy(rows, dayOf).values()], ([row]) => length(row!));
-  return up + down > 0 ? { share: up / (up + down), covered } : undefined;
+function uptimeOf(rows: ReportedAvailability[]): Uptime | undefined {
+  const length = (row: ReportedAvailability) => Date.parse(row.to) - Date.parse(row.from);
+  const proxyTime = (row: ReportedAvailability) => (row.connected + row.disconnected) * length(row);
+  const total = sum(rows, proxyTime);
+  if (total <= 0) return undefined;
+  // Each fleet is averaged over the time since its first proxy.
+  const existed = (row: ReportedAvailability) => Date.parse(row.to) - Date.parse(row.first_proxy ?? row.from);
+  const proxies = sum([...groupBy(rows, (row) => row.fleet).values()], (own) => sum(own, proxyTime) / Math.max(1, sum(own, existed)));
+  return { share: sum(rows, (row) => row.connected * length(row)) / total, covered: total / proxies };
 }
 
 /** Returns the uptime of each day or fleet that had proxies. */
-function uptimeBy<Row extends Presence>(rows: Row[], keyOf: (row: Row) => string): [string, Uptime][] {
+function uptimeBy(rows: ReportedAvailability[], keyOf: (row: ReportedAvailability) => string): [string, Uptime][] {
   return [...groupBy(rows, keyOf)].flatMap(([key, group]) => {
     const uptime = uptimeOf(group);
     return uptime ? [[key, uptime]] : [];
