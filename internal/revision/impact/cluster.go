@@ -34,6 +34,9 @@ func (x *index) cluster(name string) *cluster {
 	out, body := &cluster{label: "cluster " + name}, x.body(fsm.TypeCluster, name)
 	x.clusters[name] = out
 	if body == nil {
+		if x.changed[fsm.TypeCluster][name] { // otherwise, the bootstrap may have it
+			out.label = fmt.Sprintf("none (cluster %s is missing)", name)
+		}
 		return out
 	}
 	c, t := &clusterv3.Cluster{}, traits{}

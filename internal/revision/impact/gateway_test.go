@@ -47,7 +47,12 @@ func TestExposedSites(t *testing.T) {
 			"a.test / [B] backend 10.0.0.5:80 -> 10.0.0.6:80", "",
 		},
 		{"listener port", "", `a.test http_port: 81`, "a.test / [O] removed from port 80; added on port 81: backend 10.0.0.5:80", "removes"},
-		{"allow list", "", `a.test allow: [10.0.0.0/8]`, "a.test / [S] allow list added", "allow list of a.test"},
+		{"allow list", "", `a.test allow: [10.0.0.0/8]`, "a.test / [S] allow list added (10.0.0.0/8)", "allow list of a.test"},
+		{
+			"other addresses", `a.test allow: [10.0.0.0/8, 192.0.2.7]`, `a.test allow: [192.0.2.7, "2001:db8::/32"]`,
+			"a.test / [S] allow list changed (adds 2001:db8::/32 and removes 10.0.0.0/8)", "allow list of a.test",
+		},
+		{"allow list removed", `a.test allow: [10.0.0.0/8]`, "", "a.test / [S] allow list removed", "allow list of a.test"},
 		{"rate limit", `a.test rate_limit: 9/s`, `a.test rate_limit: 1/s`, "a.test / [S] rate limit changed", "rate limit"},
 		{"login added", "", auth, "a.test / [S] login added", "login of a.test"},
 		{"login removed", auth, "", "a.test / [S] login removed", "login of a.test"},

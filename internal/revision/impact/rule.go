@@ -28,6 +28,8 @@ type rule struct {
 	position int
 	backends []revision.Backend
 	policies []string
+	// allowLists has the RBAC configurations of the routes, still encoded.
+	allowLists []*anypb.Any
 	// outcomes describes each backend, redirect or response.
 	outcomes []string
 	// These have the settings of each route, of each action that forwards, of each cluster, and of each
@@ -119,6 +121,11 @@ func (x *index) newRule(h *host, source *revision.Rule) *rule {
 func (x *index) addRoute(h *host, r *rule, route revision.Route) {
 	credentials := route.GetMetadata().GetFilterMetadata()[policyapi.MetadataNamespace].GetFields()["credentials"]
 	t := x.filterTraits(h, route.TypedPerFilterConfig, credentials.GetStringValue())
+	for _, config := range route.TypedPerFilterConfig {
+		if kindOfFilter(config) == AllowList {
+			r.allowLists = append(r.allowLists, config)
+		}
+	}
 	route.TypedPerFilterConfig = nil
 	if h.Generated {
 		t[trait{Backend, "weights"}] = encode(route.Share)
@@ -232,6 +239,7 @@ func (d differences) compareRules(old, now *rule) {
 		d[maintenance] = "maintenance ends"
 	}
 	d.compareLists(old.routes, now.routes)
+	d.nameAddresses(old, now)
 	d.compareLists(old.actions, now.actions)
 	d.compareLists(old.clusters, now.clusters)
 	d.compareLists(old.trust, now.trust)
