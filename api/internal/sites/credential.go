@@ -51,11 +51,11 @@ func (x *siteChange) addCredentials(st *fsm.State) (record func(), err error) {
 				users, passwords = site.SetUsers(before, x.Patch.BasicAuthUser)
 			}
 			c.Value, x.users = string(credentials.FormatUsers(users)), secrets.UserNames(users)
-			removed := slices.DeleteFunc(secrets.UserNames(before), func(name string) bool {
-				_, kept := slices.BinarySearch(x.users, name)
-				return kept
-			})
-			if len(removed) > 0 {
+			earlier := secrets.UserNames(before)
+			if added := without(x.users, earlier); len(added) > 0 && x.DryRun {
+				actions = append(actions, "users would be added: "+strings.Join(added, ", "))
+			}
+			if removed := without(earlier, x.users); len(removed) > 0 {
 				actions = append(actions, fmt.Sprintf("users %sremoved: %s", outcome, strings.Join(removed, ", ")))
 			}
 		}
@@ -74,6 +74,14 @@ func (x *siteChange) addCredentials(st *fsm.State) (record func(), err error) {
 			x.Result.Passwords = passwords
 		}
 	}, nil
+}
+
+// without returns the names that a sorted list lacks.
+func without(names, sorted []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		_, found := slices.BinarySearch(sorted, name)
+		return found
+	})
 }
 
 // addSecret adds a credential to the batch, as a secret that only the fleet may use. old may be nil.

@@ -76,6 +76,12 @@ func TestConsoleSiteOptions(t *testing.T) {
 		return shown.join(" ") === "ann 127.0.0.0/8 5000/h / 1MB" ? "" : "got " + shown;
 	})()`)
 	b.lacks(password)
+	fill("basic_auth_user ann, bob")
+	b.shows("[aria-label=Preview]", "^(?!.*No differences).*Users would be added: bob")
+	fill("allow 127.0.0.0/16, 10.0.0.0/8")
+	b.sees("allow list changed (adds 10.0.0.0/8, 127.0.0.0/16 and removes 127.0.0.0/8)")
+	b.picture("console-site-access")
+	fill("basic_auth_user ann", "allow 127.0.0.0/8")
 
 	b.unfold("Paths")
 	fill("path api")

@@ -5,6 +5,7 @@ import { type Base, useBase } from "../changes/conflict";
 import { draftOrigins, getIfKept } from "../changes/origins";
 import { ChangeSummary, Reach } from "../changes/summary";
 import { type Overrides, sendDryRun, useWrite } from "../changes/write";
+import { allChanges } from "../components/diff";
 import { Advice } from "../components/health";
 import type { Site, SiteChanged, SitePatch } from "../wire";
 
@@ -59,8 +60,11 @@ export function useSiteWrite({ method, url, body, message, base, follow, done }:
 export function Effect({ of, message, decision }: { of?: SiteChanged; message?: string; decision?: ComponentChildren }) {
   const { change, actions, notices = [], fleet, fleet_created } = of ?? {};
   const lead = <>{fleet_created && <p>This creates the fleet <b>{fleet}</b>.</p>}{change && <Reach of={change} />}</>;
+  // A new user changes only a secret, so the actions are the whole difference.
+  const hasOnlyActions = !!actions?.length && !allChanges(change ?? {}).length;
+  const changed = hasOnlyActions ? undefined : change?.changed;
   return (
-    <ChangeSummary lead={lead} origins={of && draftOrigins(message)} preview={{ ...change, notices: [...notices, ...change?.notices ?? []] }} decision={decision}>
+    <ChangeSummary lead={lead} origins={of && draftOrigins(message)} preview={{ ...change, changed, notices: [...notices, ...change?.notices ?? []] }} decision={decision}>
       {actions?.map((text) => <p class="detail"><Advice text={text} /></p>)}
     </ChangeSummary>
   );
