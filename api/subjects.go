@@ -71,7 +71,7 @@ func (s *Server) newSubjects() *subjects {
 	})
 	x.pipeline = pipeline.New(node, pipeline.Deps{
 		Traffic: x.traffic, Resources: deps.Resources, Translations: translations, SiteLists: siteLists,
-		Sealer: deps.Secrets, Probes: deps.Probes, Turns: deps.Turns,
+		Linter: linter, Sealer: deps.Secrets, Probes: deps.Probes, Turns: deps.Turns,
 	})
 	x.secrets = secrets.New(node, secrets.Deps{Pipeline: x.pipeline, Resources: deps.Resources, Sealer: deps.Secrets})
 	x.certificates = certificates.New(node, certificates.Deps{

@@ -202,6 +202,10 @@ type Diff struct {
 	Impact          []Impact `json:"impact,omitempty"`
 	ImpactTotal     int      `json:"impact_total,omitempty"`
 	ImpactTruncated bool     `json:"impact_truncated,omitempty"`
+	// Warnings and Notices are those of a dry run that follow from the two revisions. They are set only
+	// with ?impact=true, and if To is the latest revision.
+	Warnings []FieldError `json:"warnings,omitempty"`
+	Notices  []FieldError `json:"notices,omitempty"`
 }
 
 // Resource is one Envoy message of a revision.

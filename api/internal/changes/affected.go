@@ -23,7 +23,9 @@ func affected(st *fsm.State, tenant, fleet string, r *fsmpb.Result) *wire.Affect
 			rollout, _ = st.Rollout(tenant, fleet, rollout.GetBehind())
 		}
 		for _, step := range rollout.GetSteps() {
-			a.Steps = append(a.Steps, wire.RolloutStep{Proxies: step.GetProxies(), Gates: []wire.Gate{}})
+			a.Steps = append(a.Steps, wire.RolloutStep{
+				Proxies: step.GetProxies(), Gates: []wire.Gate{}, Approval: step.GetStep().GetApproval(),
+			})
 		}
 	}
 	rev, _ := st.Revision(tenant, fleet, r.GetRevision())

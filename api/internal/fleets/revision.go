@@ -107,7 +107,7 @@ func (s *Service) diffRevisions(c *rest.Call, st *fsm.State) (any, error) {
 		}
 	}
 	if withImpact && len(out.Changed) > 0 {
-		if err := s.deps.Pipeline.AddDiffImpact(c, from, to, &out); err != nil {
+		if err := s.deps.Pipeline.AddDiffImpact(c, st, from, to, &out); err != nil {
 			return nil, err
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/review"
 	"github.com/org/envoy-control-plane/api/wire"
-	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
 	"github.com/org/envoy-control-plane/internal/traffic"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
@@ -28,44 +27,59 @@ func AddImpact(ctx context.Context, r *review.Review, body *wire.Changed) error 
 	if err != nil {
 		return err
 	}
-	body.Impact = busiestRules(diff, routes)
+	body.Impact = busiestRules(diff, func(old *impact.Route) requestCount {
+		if routes.Reporting == 0 {
+			return requestCount{}
+		}
+		return requestCount{requests: routes.Responses(old.Stats).All, seconds: routes.Seconds, partial: routes.Truncated}
+	})
 	body.ImpactTotal, body.ImpactTruncated = len(diff.Changes), diff.Truncated
 	return nil
 }
 
-// AddDiffImpact adds the affected rules to the difference between two revisions. from may be nil.
-func (s *Service) AddDiffImpact(c *rest.Call, from, to *fsm.Revision, body *wire.Diff) error {
-	// Even small revisions can be expensive to compare, so this is a large read, as in a dry run.
-	c.EndTurn()
-	if err := c.Reserve(math.MaxInt32); err != nil {
-		return err
-	}
-	diff := impact.Compare(from, to)
-	c.EndTurn()
-	body.Impact = busiestRules(diff, s.earlierTraffic(c.Ctx, c.Param("tenant"), c.Param("fleet"), diff.Changes))
-	body.ImpactTotal, body.ImpactTruncated = len(diff.Changes), diff.Truncated
-	return nil
-}
-
-// busiestRules describes at most maxImpact of the affected rules.
-func busiestRules(diff impact.Diff, routes traffic.Routes) (rows []wire.Impact) {
+// busiestRules describes at most maxImpact of the affected rules. An existing rule with unknown traffic
+// comes before the idle ones.
+func busiestRules(diff impact.Diff, counts func(old *impact.Route) requestCount) (rows []wire.Impact) {
 	for _, change := range diff.Changes {
 		row := wire.Impact{Site: change.Site, Rule: change.Rule, Effect: effectOf(change), Detail: change.Detail}
-		if change.Old != nil && len(change.Old.Stats) > 0 && routes.Reporting > 0 {
-			if n := routes.Responses(change.Old.Stats).All; n > 0 || !routes.Truncated {
-				row.RequestsPerSecond = new(math.Round(1000*n/max(routes.Seconds, 1)) / 1000)
-			}
+		if isCounted(change) {
+			row.RequestsPerSecond = counts(change.Old).rate()
 		}
 		rows = append(rows, row)
 	}
-	slices.SortStableFunc(rows, func(a, b wire.Impact) int {
-		return cmp.Compare(*cmp.Or(b.RequestsPerSecond, new(0.0)), *cmp.Or(a.RequestsPerSecond, new(0.0)))
-	})
+	weight := func(row wire.Impact) float64 {
+		switch {
+		case row.RequestsPerSecond != nil:
+			return *row.RequestsPerSecond
+		case row.Effect == wire.ImpactAdded:
+			return 0
+		}
+		return math.SmallestNonzeroFloat64
+	}
+	slices.SortStableFunc(rows, func(a, b wire.Impact) int { return cmp.Compare(weight(b), weight(a)) })
 	return rows[:min(len(rows), maxImpact)]
 }
 
-// earlierTraffic returns the statistics of the old rules. It is truncated if a node does not respond,
-// since a rule without requests may then not be idle.
+// isCounted reports whether proxies have statistics for a rule before its change.
+func isCounted(change impact.Change) bool { return change.Old != nil && len(change.Old.Stats) > 0 }
+
+// requestCount is the number of a rule's requests in some seconds.
+type requestCount struct {
+	requests, seconds float64
+	// partial means that some proxies' requests may be missing.
+	partial bool
+}
+
+// rate returns the requests per second, or nil if they are unknown.
+func (c requestCount) rate() *float64 {
+	if c.requests == 0 && (c.partial || c.seconds == 0) {
+		return nil
+	}
+	return new(math.Round(1000*c.requests/max(c.seconds, 1)) / 1000)
+}
+
+// earlierTraffic returns the statistics of the old rules. It is truncated if a node does not respond or a
+// proxy sends no metrics, since a rule without requests may then not be idle.
 func (s *Service) earlierTraffic(ctx context.Context, tenant, fleet string, changes []impact.Change) traffic.Routes {
 	var names []string
 	for _, change := range changes {
@@ -82,7 +96,13 @@ func (s *Service) earlierTraffic(ctx context.Context, tenant, fleet string, chan
 	}
 	answers, absent := s.deps.Traffic.Gather(ctx, &trafficpb.Query{Tenant: tenant, Fleets: []string{fleet}, Rows: rows})
 	routes := traffic.MergeRoutes(answers)[fleet]
-	routes.Truncated = routes.Truncated || len(absent) > 0
+	connected := 0
+	for p := range s.node.State().ProxiesOf(tenant, fleet) {
+		if len(p.GetStreams()) > 0 {
+			connected++
+		}
+	}
+	routes.Truncated = routes.Truncated || len(absent) > 0 || routes.Reporting < connected
 	return routes
 }
 

@@ -20,7 +20,11 @@ import (
 // This file describes a request in the terms of package review.
 
 func (s *Service) newReview(c *rest.Call, intent review.Intent) *review.Review {
-	return review.New(review.Deps{
+	return review.New(s.reviewDeps(c), intent)
+}
+
+func (s *Service) reviewDeps(c *rest.Call) review.Deps {
+	return review.Deps{
 		Probes:     s.deps.Probes,
 		LogProbe:   func(fleet string, plan *preflight.Plan) { s.deps.Traffic.LogProbe(c, fleet, plan) },
 		ShareProbe: s.deps.Traffic.ShareProbe,
@@ -33,7 +37,7 @@ func (s *Service) newReview(c *rest.Call, intent review.Intent) *review.Review {
 		SameValue:    func(a, b *fsmpb.Secret) bool { return seal.SameValue(s.deps.Sealer, a, b) },
 		Reserve:      c.Reserve,
 		EndTurn:      c.EndTurn,
-	}, intent)
+	}
 }
 
 // intentOf completes a submission's intent from the request's parameters and headers.

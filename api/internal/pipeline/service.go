@@ -18,6 +18,7 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/seal"
 	"github.com/org/envoy-control-plane/api/internal/sitelist"
 	"github.com/org/envoy-control-plane/api/internal/translation"
+	"github.com/org/envoy-control-plane/internal/envoy/lint"
 	"github.com/org/envoy-control-plane/internal/fleetturn"
 	"github.com/org/envoy-control-plane/internal/probe"
 )
@@ -28,6 +29,7 @@ type Deps struct {
 	Resources    rest.Resources
 	Translations *translation.Cache
 	SiteLists    *sitelist.Cache
+	Linter       *lint.Linter
 	// Sealer is nil without a secrets key.
 	Sealer seal.Sealer
 	// Probes is nil if no write is probed.

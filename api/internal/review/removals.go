@@ -90,7 +90,7 @@ func (r *Review) removals(ctx context.Context) ([]wire.FieldError, error) {
 	if err != nil {
 		return nil, err
 	}
-	found := list(wire.CodeProtectionRemoved, r.lostProtections(c), "the change removes further protections")
+	found := r.removedProtections(c)
 	if r.intent.Kind == Revert { // it removes only the rules that the named revision added
 		return found, nil
 	}
@@ -98,7 +98,8 @@ func (r *Review) removals(ctx context.Context) ([]wire.FieldError, error) {
 	return append(found, busy...), nil
 }
 
-func (r *Review) lostProtections(c *comparison) (details []string) {
+func (r *Review) removedProtections(c *comparison) []wire.FieldError {
+	var details []string
 	deletedSites := map[string]bool{} // a wildcard may get their requests
 	for _, change := range c.diff.Changes {
 		deletedSites[change.Site] = change.SiteDeleted && r.change.Named.isDeletion(change.Site)
@@ -108,7 +109,7 @@ func (r *Review) lostProtections(c *comparison) (details []string) {
 			details = append(details, loss.Phrase+r.cause(loss))
 		}
 	}
-	return details
+	return list(wire.CodeProtectionRemoved, details, "the change removes further protections")
 }
 
 func (r *Review) lostTraffic(ctx context.Context, c *comparison) (details []string) {

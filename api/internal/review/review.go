@@ -238,8 +238,11 @@ func (r *Review) fleet() *fsmpb.Fleet {
 
 // changed returns the changes of the new revision, or nil if there is none.
 func (r *Review) changed() []*fsmpb.Change {
-	if r.from == r.to {
+	switch {
+	case r.from == r.to:
 		return nil
+	case r.after == r.change.Before: // stored revisions need not be consecutive
+		return fsm.Diff(r.from, r.to)
 	}
 	return r.to.Info.GetChanged()
 }

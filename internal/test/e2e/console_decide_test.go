@@ -5,6 +5,7 @@ package e2e
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/internal/envoy/bootstrap"
 	"github.com/org/envoy-control-plane/internal/launch"
 	"github.com/org/envoy-control-plane/internal/test/testkit"
@@ -171,18 +173,20 @@ func TestConsoleApproval(t *testing.T) {
 	put(t, fleet, `{"settings": {"site_check": "off", "strategy": {"bake": "1ms",
 		"steps": [{"selector": "region=eu", "approval": true}, {"selector": "region=us", "approval": true}, {"percent": 100}]}}}`)
 	exposeOverHTTP(c, port, "shop.example.com", launch.Loopback(startUpstream(t, "first")), "--strategy", "now")
+	exposeOverHTTP(c, port, "blog.example.com", launch.Loopback(startUpstream(t, "blog")), "--strategy", "now")
 	for _, region := range []string{"eu", "us", "ap"} {
-		c.startEnvoy(bootstrap.Options{Proxy: "edge-" + region, Fleet: "edge", Region: region})
+		c.startEnvoy(bootstrap.Options{Proxy: "edge-" + region, Fleet: "edge", Region: region, MetricsInterval: time.Second})
 	}
-	testkit.Until(t, "all proxies have the first revision", func() bool {
+	testkit.Until(t, "all proxies have both sites", func() bool {
 		var status struct{ Proxies struct{ Synced int } }
 		return get(fleet+"/status", &status) == nil && status.Proxies.Synced == 3
 	})
 
+	var b *browser
 	for _, u := range keyboardAndPhone() {
 		backend := launch.Loopback(startUpstream(t, u.name))
 		exposeOverHTTP(c, port, "shop.example.com", backend, "-m", "move the shop "+markup)
-		b := openConsole(t, c.nodes[0].URL()+"/#/default/fleets/edge")
+		b = openConsole(t, c.nodes[0].URL()+"/#/default/fleets/edge")
 		u.prepare(b)
 		b.shows(".approval", `goes to region us next.* by anonymous, .* move the shop <img src=x> .*shop.example.com .*`+backend)
 		b.does("fold the YAML", `document.querySelector(".diff")?.innerText ?? ""`)
@@ -201,6 +205,37 @@ func TestConsoleApproval(t *testing.T) {
 		u.activate(b, "Approve")
 		b.sees("Healthy")
 	}
+
+	b.press("History")
+	b.press("Revert 4")
+	b.shows("dialog", "It will stop for an approval after steps 1, 2")
+	b.press("Cancel")
+	(&sitesPage{browser: b, cluster: c, port: port}).reviewRemoval(fleet)
+}
+
+// reviewRemoval removes a busy site in revision 5, which waits for approval together with three later ones.
+func (p *sitesPage) reviewRemoval(fleet string) {
+	p.load("blog.example.com", "/")
+	testkit.Until(p.t, "the blog has requests in revision 4", func() bool {
+		var diff wire.Diff
+		_ = get(fleet+"/revisions/1/diff?from=4&impact=true", &diff) // the next attempt repeats it
+		return slices.ContainsFunc(diff.Impact, func(row wire.Impact) bool {
+			return row.Site == "blog.example.com" && row.RequestsPerSecond != nil && *row.RequestsPerSecond > 0
+		})
+	})
+	p.cluster.ecpctl(0, "", "expose", "blog.example.com", "--delete", "--fleet", "edge", "-m", "close the blog", "--wait=false")
+	for _, flags := range [][]string{
+		{"--allow", "10.0.0.0/8"}, {"--allow", "127.0.0.0/8"}, {"--request-header", "Authorization: Bearer 0123456789abcdef"},
+	} {
+		p.cluster.ecpctl(0, "", append([]string{"expose", "shop.example.com", "--fleet", "edge", "--wait=false"}, flags...)...)
+	}
+	p.does("open the overview", `location.hash = "#/default", ""`)
+	p.shows(".approvals", "Revision 8 of fleet edge, .* with 3 earlier revisions")
+	p.press("Review")
+	p.shows(".approval", `It removes rules of blog.example.com.* Revision 8 .* Revision 5 .* close the blog `+
+		`.*no longer served [\d.]+ req/s .*allow list added \(127.0.0.0/8\).* Warning .*seems to contain a credential`)
+	p.accessible()
+	p.picture("console-approval-removal")
 }
 
 func TestConsoleOutage(t *testing.T) {

@@ -26,6 +26,8 @@ import (
 const (
 	// Retention is the time for which requests are kept.
 	Retention = 5 * time.Minute
+	// MaxQuerySpans keeps a node's response below the size limit of gRPC.
+	MaxQuerySpans = 250
 	// resolution is the time within which the reports of one period begin.
 	resolution = 5 * time.Second
 	// flushInterval is how long Envoy buffers a log entry.

@@ -9,6 +9,7 @@ import (
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/fsm/rolloutstate"
+	"github.com/org/envoy-control-plane/internal/traffic/journal"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
@@ -141,7 +142,7 @@ func (e *evaluation) nothingToJudge(ctx context.Context) *fsmpb.RolloutVerdict {
 
 // withBaselines returns those of the rules that had steady successes before the rollout.
 func (e *evaluation) withBaselines(ctx context.Context, rules []*rule) []*rule {
-	for some := range slices.Chunk(rules, maxQuerySpans) {
+	for some := range slices.Chunk(rules, journal.MaxQuerySpans) {
 		var histories [][]version
 		var groups [][]*trafficpb.Span
 		for i, r := range some {

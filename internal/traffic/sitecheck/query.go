@@ -8,14 +8,11 @@ import (
 
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/fsm/rolloutstate"
+	"github.com/org/envoy-control-plane/internal/traffic/journal"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
 )
 
-const (
-	queryTimeout = 2 * time.Second
-	// maxQuerySpans keeps a node's response below the size limit of gRPC.
-	maxQuerySpans = 250
-)
+const queryTimeout = 2 * time.Second
 
 // delivered reports whether the proxies of the rollout's step run its revision, and notes since when.
 func (e *evaluation) delivered(ctx context.Context) bool {
@@ -84,7 +81,7 @@ func (e *evaluation) gather(ctx context.Context, groups [][]*trafficpb.Span) []*
 			owners[span] = out[i]
 		}
 	}
-	for spans := range slices.Chunk(slices.Concat(groups...), maxQuerySpans) {
+	for spans := range slices.Chunk(slices.Concat(groups...), journal.MaxQuerySpans) {
 		for _, a := range e.querySpans(ctx, spans) {
 			for i, share := range a.Evidence {
 				all := owners[spans[i]]

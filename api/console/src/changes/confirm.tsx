@@ -156,8 +156,11 @@ function Retry({ base, r, confirm }: { base: string; r: Rollout; confirm: Confir
   );
 }
 
+/** The number of revisions that a promotion lists. It delivers all of them, whoever wrote them. */
+const mostPromoted = 50;
+
 function Promotion({ base, r, full = false, confirm }: { base: string; r: Rollout; full?: boolean; confirm: Confirm }) {
-  const diff = useData(comparisonUrl(base, r.from, r.to), { once: true, read: readComparison });
+  const diff = useData(comparisonUrl(base, r.from, r.to), { once: true, read: (url, signal) => readComparison(url, signal, mostPromoted) });
   const earlier = useData<RolloutList>(`${base}/rollouts`, { once: true });
   const all = r.steps.at(-1)!.proxies, next = r.steps[r.step];
   // After its first step, a rollout catches up with those that it has superseded.

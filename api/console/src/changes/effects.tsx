@@ -74,12 +74,13 @@ function SiteEffect({ site, rules, most }: { site: string; rules: Impact[]; most
       <Icon size={16} aria-hidden="true" />
       <div>
         <b>{siteName(site)}</b>
-        {rules.slice(0, most).map(({ rule, detail, requests_per_second: rate }) => (
+        {rules.slice(0, most).map(({ rule, effect, detail, requests_per_second: rate }) => (
           <p key={rule}>
             <span>
               <code>{rule}</code> {detail}
             </span>
             {rate !== undefined && <small>{rate ? `${figure(rate)} req/s` : "idle"}</small>}
+            {rate === undefined && effect === "removed" && <small>traffic unknown</small>}
           </p>
         ))}
         {rules.length > most && <p class="hint">and {count(rules.length - most, "more rule")}</p>}

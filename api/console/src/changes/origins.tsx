@@ -19,7 +19,7 @@ export interface Origins {
   earlier?: number;
 }
 
-const mostRevisions = 3;
+const fewRevisions = 3;
 
 /** Returns the origin of a change that the user is still writing. */
 export function draftOrigins(message?: string): Origins {
@@ -39,10 +39,15 @@ export function ifKept<T>(read: Promise<T>): Promise<T | undefined> {
   });
 }
 
-/** Reads a fleet's revisions from `last` down to `first`. */
-export async function revisionOrigins(fleetUrl: string, first: number, last: number): Promise<Origins> {
+/** Reads at most `most` of a fleet's revisions, from `last` down to `first`. */
+export async function revisionOrigins(
+  fleetUrl: string,
+  first: number,
+  last: number,
+  most = fewRevisions,
+): Promise<Origins> {
   const total = Math.max(0, last - first + 1);
-  const numbers = Array.from({ length: Math.min(total, mostRevisions) }, (_, i) => last - i);
+  const numbers = Array.from({ length: Math.min(total, most) }, (_, i) => last - i);
   const revisions = await Promise.all(numbers.map((n) => getIfKept<Revision>(`${fleetUrl}/revisions/${n}`)));
   const items = revisions
     .filter((revision) => revision !== undefined)

@@ -15,9 +15,10 @@ export function comparisonUrl(fleetUrl: string, from: number, to: number): strin
 }
 
 /** Reads a URL from comparisonUrl. */
-export async function readComparison(url: string, signal?: AbortSignal): Promise<Comparison> {
+export async function readComparison(url: string, signal?: AbortSignal, mostOrigins?: number): Promise<Comparison> {
   const diff = await get<Diff>(url, signal);
   const fleetUrl = url.slice(0, url.lastIndexOf("/revisions/"));
-  const origins = await revisionOrigins(fleetUrl, Math.min(diff.from, diff.to) + 1, Math.max(diff.from, diff.to));
+  const first = Math.min(diff.from, diff.to) + 1;
+  const origins = await revisionOrigins(fleetUrl, first, Math.max(diff.from, diff.to), mostOrigins);
   return { preview: diff, origins };
 }

@@ -4,7 +4,7 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { allChanges, Changes, Draining, Remarks } from "../components/diff";
 import { count } from "../components/parts";
-import type { Changed } from "../wire";
+import type { Changed, RolloutStep } from "../wire";
 import { type Effects, Removals, SiteEffects } from "./effects";
 import { OriginList, type Origins } from "./origins";
 
@@ -90,7 +90,20 @@ export function Reach({ of: { changed, documents, affected } }: { of: Changed })
       This change will reach {count(affected.connected, "connected proxy", "connected proxies")} in{" "}
       {count(Math.max(affected.steps.length, 1), "step")}
       {!!first && `, starting with ${count(first, "proxy", "proxies")}`}.
+      <ApprovalStops steps={affected.steps} />
       <Draining listeners={affected.draining} />
     </p>
+  );
+}
+
+/** Names the steps after which a rollout waits for a person, as a further sentence of a paragraph. */
+export function ApprovalStops({ steps }: { steps: RolloutStep[] }) {
+  const numbers = steps.flatMap((step, i) => (step.approval ? [i + 1] : []));
+  if (!numbers.length) return null;
+  return (
+    <>
+      {" "}
+      It will <b>stop for an approval</b> after {numbers.length > 1 ? "steps" : "step"} {numbers.join(", ")}.
+    </>
   );
 }

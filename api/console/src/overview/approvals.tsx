@@ -1,11 +1,12 @@
 // The rollouts that wait for a person. Each links to its fleet, which shows the change and has the button.
 import { ArrowRight } from "lucide-preact";
 import { useRef } from "preact/hooks";
-import { mayChange } from "../client/api";
+import { mayChange, path } from "../client/api";
+import { useData } from "../client/live";
 import { link } from "../client/route";
 import { useKeptFocus } from "../components/keepfocus";
 import { Ago, count, withoutOverrides } from "../components/parts";
-import type { Fleet } from "../wire";
+import type { Fleet, Rollout } from "../wire";
 
 export function Approvals({ tenant, fleets }: { tenant: string; fleets: Fleet[] }) {
   const card = useRef<HTMLElement>(null);
@@ -25,6 +26,8 @@ export function Approvals({ tenant, fleets }: { tenant: string; fleets: Fleet[] 
 
 function Waiting({ tenant, fleet: { name, revision, changed } }: { tenant: string; fleet: Fleet }) {
   const action = mayChange(tenant, name) ? "Review" : "View";
+  const { data: rollout } = useData<Rollout>(path("tenants", tenant, "fleets", name, "rollout"), { fleet: name });
+  const earlier = rollout ? rollout.to - rollout.from - 1 : 0;
   const subject = `revision ${revision} of fleet ${name}`;
   return (
     <li>
@@ -37,6 +40,7 @@ function Waiting({ tenant, fleet: { name, revision, changed } }: { tenant: strin
               , by {withoutOverrides(changed.by)}, <Ago at={changed.at} />
             </>
           )}
+          {earlier > 0 && `, with ${count(earlier, "earlier revision")}`}
         </small>
       </div>
       <a class="button main" href={link(tenant, "fleets", name)} aria-label={`${action} ${subject}`}>
