@@ -234,7 +234,7 @@ func TestConsoleReports(t *testing.T) {
 		location.hash = "#/default/reports?fleet=edge&period=30d";
 		return "";
 	})()`)
-	b.sees("1 min down per proxy")
+	b.shows(".figures", " % 1 min down per proxy")
 
 	b.does("open a bad link", `location.hash = "#/default/reports?period=soon", ""`)
 	b.sees("unknown period")
