@@ -56,6 +56,9 @@ func (p *editedSite) keepDialogOpen() {
 	p.paste("[name=maintenance]", "Back soon")
 	p.drag(besideX, besideY, besideX, besideY)
 	p.declines("history.back()")
+	p.declines(`const link = document.querySelector("dialog form").appendChild(document.createElement("a"));
+		link.href = "#/default/services";
+		link.click()`)
 	p.hasValue("dialog[open] [name=maintenance]", "^Back soon$")
 	p.press("Cancel")
 }

@@ -15,17 +15,35 @@ func (b *browser) intercept(what, handler string) {
 	})()`, handler))
 }
 
-// loseAllResponses also fails the read that follows the dry run.
-func (p *editedSite) loseAllResponses() {
-	p.goTo("sites/edge/" + shopHost + "/edit")
-	p.hasValue("[name=idle_timeout]", ".")
+// failSiteRead fails the next read of a site.
+func (p *editedSite) failSiteRead() {
 	p.intercept("fail one read", `async (url, init) => {
 		if (init.method || !url.includes("/sites/")) return real(url, init);
 		restore();
 		throw new TypeError("the connection was reset");
 	}`)
+}
+
+// loseAllResponses also fails the reads around the dry run and the write.
+func (p *editedSite) loseAllResponses() {
+	p.goTo("sites/edge/" + shopHost + "/edit")
+	p.hasValue("[name=idle_timeout]", ".")
+	p.failSiteRead()
 	p.paste("[name=idle_timeout]", "3h")
 	p.sees("changed object")
+	p.failSiteRead()
+	p.press("Apply")
+	p.sees("Nothing was saved: The node is not responding")
+	p.lacks("may or may not")
+
+	p.intercept("refuse Apply after its first step", `async (url, init) => {
+		if (!isWrite(url, init)) return real(url, init);
+		restore();
+		const errors = [{path: "actions", detail: "a certificate was ordered"}];
+		return Response.json({code: "revision_conflict", errors}, {status: 409});
+	}`)
+	p.press("Apply")
+	p.shows(".apply .trouble", "^(?!Nothing).*preview was out of date.*a certificate was ordered")
 
 	p.intercept("lose every response to Apply", `async (url, init) => {
 		const response = await real(url, init);
@@ -52,7 +70,8 @@ func (p *editedSite) leaveSlowApply() {
 		if (!isWrite(url, init)) return response;
 		restore();
 		await new Promise((resolve) => { window.release = resolve; });
-		return Response.json({...await response.json(), change: {changed: [], notices: [{finding: true, detail: "it has arrived"}]}});
+		const change = {changed: [], notices: [{finding: true, detail: "it has arrived"}]};
+		return Response.json({...await response.json(), change, passwords: {carl: "unseen"}});
 	}`)
 	p.paste("[name=idle_timeout]", "4h")
 	p.press("Apply")
@@ -60,7 +79,7 @@ func (p *editedSite) leaveSlowApply() {
 	p.goTo("new-site")
 	p.paste("[name=host]", "kept.example.com")
 	p.does("release the response", `release() ?? ""`)
-	p.sees("it has arrived")
+	p.sees("it has arrived", "passwords for carl", "add them again")
 	p.press("Dismiss")
 	p.declines(`document.querySelector(".brand").click()`)
 	p.hasValue("[name=host]", "^kept.example.com$")

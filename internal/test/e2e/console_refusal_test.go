@@ -23,13 +23,15 @@ func (p *editedSite) forceOpening() {
 	p.shows(refusal, reason)
 	p.tick("force")
 	p.sees("added document SecurityPolicy/default/cors")
-	p.shows(refusal, reason)
+	p.shows(refusal, reason+".*also overrides every other check")
 	p.accessible()
 	p.fitsPhone()
 	p.picture("console-refusal-open")
 
 	p.t.Log("The override ends with the next edit, and with the next revision.")
 	p.paste("textarea", fmt.Sprintf(openingPolicy, "two.test"))
+	p.shows(refusal+":has([name=force]:not(:checked))", reason)
+	p.paste("textarea", fmt.Sprintf(openingPolicy, "one.test")) // also if that edit is undone
 	p.shows(refusal+":has([name=force]:not(:checked))", reason)
 	p.tick("force")
 	p.sees("added document SecurityPolicy/default/cors")
@@ -80,7 +82,14 @@ func (p *rolloutPage) showUnfinishedUndos() {
 	p.press("History")
 	p.shows("tbody tr:nth-child(2)", "^12 .*Reverting being undone by revision 13")
 	p.picture("console-history-reverting")
+
+	p.t.Log("A refusal ends with the rollout that has caused it.")
+	p.does("open the editor", `location.hash = "#/default/fleets/edge/change", ""`)
+	p.paste("textarea", fmt.Sprintf(namedCluster, "later"))
+	p.choose("now")
+	p.shows("[aria-label=Refusal]", "Revision 13 by anonymous")
 	p.cluster.ecpctl(0, "", "rollout", "abort", "--fleet", "edge")
+	p.sees("added cluster later")
 
 	p.t.Log("A retry expects the revision that its preview has compared.")
 	status, body, err := send(http.MethodPost, p.fleet+"/rollout/retry?revision=13&expect_revision=13", "")

@@ -105,9 +105,22 @@ func (p *sitesPage) revertConflict(backend, dead string) {
 	p.shows(".incident", "^(?!.*…).*An operator can revert it")
 	p.does("become an operator again", `(window.fetch = realFetch, "")`)
 
+	p.intercept("report a rejection later", `async (url, init) => {
+		if (!url.includes("/status?revision=")) return real(url, init);
+		await (window.rejection ??= new Promise((resolve) => { window.reject = resolve; }));
+		window.endRejection = restore;
+		return Response.json({outcome: "undone", undone: {cause: "rejected", reason: "the port is taken"}});
+	}`)
 	p.pressIn("dialog", "^Roll back to revision")
 	p.sees("restores revision")
 	p.shows(".properties", backend)
+
+	p.t.Log("The rollback is followed to its outcome.")
+	p.does("reject the rollback", `reject() ?? ""`)
+	p.sees("Envoy rejected its rollout: the port is taken")
+	p.lacks("restores revision")
+	p.press("Dismiss")
+	p.does("report the real outcomes", `endRejection() ?? ""`)
 }
 
 // describeRoutes checks that no generated expression is on the map, and that the details have it.

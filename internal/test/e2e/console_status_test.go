@@ -45,11 +45,24 @@ func TestConsoleProblems(t *testing.T) {
 	// As after a restart, nothing is known about the site yet.
 	c.ecpctl(0, "", "expose", "blog.test", "127.0.0.1:8080", "--no-tls", "--fleet", "edge")
 	b.press("Sites")
-	b.sees("blog.test", "No site has been checked")
+	b.sees("blog.test", "No site has been checked", "0 of 1 site")
 	b.picture("console-unchecked")
 	b.press("Overview")
 	b.hasTitle("Overview")
 	b.sees("No site has been checked")
+
+	b.intercept("check one site of many", `async (url, init) => {
+		const response = await real(url, init);
+		window.endMany = restore;
+		if (url.includes("/sites?")) return Response.json({...await response.json(), total: 500});
+		if (!url.includes("/v1/status")) return response;
+		return Response.json({...await response.json(), checked: {nodes: 1, proxies: 1, sites: 1}});
+	}`)
+	b.press("Sites")
+	b.sees("No problems in 1 of 500 sites")
+	b.does("report the real numbers", `endMany() ?? ""`)
+	b.press("Overview")
+	b.hasTitle("Overview")
 
 	// The site is failing, but that is no problem in a fleet without proxies.
 	put(t, c.urls[0]+"/api/v1/tenants/default/endpoints/web", `{"endpoints": []}`)

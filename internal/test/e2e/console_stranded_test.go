@@ -39,6 +39,11 @@ func (p *editedSite) editEndpoints() {
 	p.focusIsOn("^Apply$")
 	p.accessible()
 	p.picture("console-endpoints")
+	p.paste("textarea", fmt.Sprintf(assignment, 12))
+	p.lacks("Apply anyway")
+	p.paste("textarea", fmt.Sprintf(assignment, 1))
+	p.shows("[aria-label=Preview]", `port_value: 1\b`)
+	p.lacks("Apply anyway")
 
 	other := startUpstream(p.t, "other")
 	p.cluster.ecpctl(0, "", "endpoints", "put", "web", "127.0.0.1:2", "--force")

@@ -12,7 +12,7 @@ import { draftOrigins, ifKept } from "./origins";
 import { refusals } from "./reasons";
 import { Question, Refusal } from "./refusal";
 import { ChangeSummary, Reach } from "./summary";
-import { useFollowedWrite } from "./undone";
+import { followWrite, useRestoredInput } from "./undone";
 import { type Overrides, sendDryRun, useWrite } from "./write";
 import { Command, Trouble, useTitle, word } from "../components/parts";
 import { goAfterSave, link, parameters } from "../client/route";
@@ -39,7 +39,7 @@ export function ChangePage({ tenant, fleet }: { tenant: string; fleet: string })
 function ChangeForm({ tenant, fleet, loaded, reload }: {
   tenant: string; fleet: string; loaded?: string; reload?: () => Promise<string | undefined>;
 }) {
-  const { restored, follow } = useFollowedWrite<{ base?: string; text: string; message: string }>(tenant);
+  const { restored, submitted } = useRestoredInput<{ base?: string; text: string; message: string }>();
   const edited = useBase(restored ? restored.base : loaded, reload);
   const base = path("tenants", tenant, "fleets", fleet);
   const remove = reference(parameters.value.get("remove"));
@@ -70,7 +70,7 @@ function ChangeForm({ tenant, fleet, loaded, reload }: {
       // An override applies only to what its user saw, and a newer revision can add to the harm.
       const isOverridden = overrides.force || overrides.probe === "off";
       const done = await (isOverridden ? put(seen) : writeAsPreviewed(seen, put, () => dryRun({ force: false })));
-      follow(fleet, done, { base: edited.value, text, message });
+      followWrite(tenant, fleet, done, submitted({ base: edited.value, text, message }));
       return done;
     },
     done: () => goAfterSave(link(tenant, "fleets", fleet)),
@@ -115,7 +115,7 @@ function ChangeForm({ tenant, fleet, loaded, reload }: {
         </div>
       )}
       {!canApply && <Trouble error={write.failure} />}
-      <Refusal of={write} place={{ tenant, fleet }} marked={mistakes.length > 0} />
+      <Refusal of={write} place={{ tenant, fleet }} marked={mistakes.length > 0} locate={(m) => inEditor(m, set)} />
       {problem?.code === "rollout_unfinished" && (
         <div class="row filters">{strategyChoice}<small>The strategy "now" skips a bake time, but no pause or approval.</small></div>
       )}

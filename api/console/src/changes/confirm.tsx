@@ -1,7 +1,7 @@
 // Shows what an approval, a promotion, an abort, a retry or an undo would do, and does it only for the rollout that was shown.
 import type { ComponentChildren } from "preact";
 import { useRef, useState } from "preact/hooks";
-import { get, query, send } from "../client/api";
+import { get, path, query, send } from "../client/api";
 import { Draining } from "../components/diff";
 import { showFindings } from "../components/findings";
 import { revisionOrigins } from "./origins";
@@ -9,6 +9,7 @@ import { awaitsApproval } from "./outcome";
 import { comparisonUrl, readComparison } from "./reads";
 import { Refusal } from "./refusal";
 import { ChangeSummary } from "./summary";
+import { followWrite } from "./undone";
 import { usePreview } from "./write";
 import { useData } from "../client/live";
 import { Button, count, Panel, Trouble } from "../components/parts";
@@ -70,15 +71,18 @@ async function previewUndo(base: string, r: Rollout, force: boolean): Promise<Ch
 }
 
 /** A dialog about the rollout as it was when the dialog opened. now is its latest state. */
-export function Confirmation({ base, action, now, close, done }: {
-  base: string; action: Action; now: Rollout; close: () => void; done: () => void;
+export function Confirmation({ tenant, fleet, action, now, close, done }: {
+  tenant: string; fleet: string; action: Action; now: Rollout; close: () => void; done: () => void;
 }) {
+  const base = path("tenants", tenant, "fleets", fleet);
   const [shown] = useState(now);
   const [sending, setSending] = useState(false); // the action itself moves the rollout
   const why = sending ? "" : outdated(action, shown, now);
   const work = async (write: () => Promise<Changed>) => {
     setSending(true);
-    try { showFindings(await write()); } finally { setSending(false); }
+    const changed = await write().finally(() => setSending(false));
+    showFindings(changed);
+    if (action === "undo" || action === "retry") followWrite(tenant, fleet, changed);
     done();
   };
   const [title, text] = {
@@ -129,7 +133,7 @@ function Rollback({ base, action, r, reached, confirm }: {
   );
   return (
     <>
-      <Refusal of={previewed} isRollback />
+      <Refusal of={previewed} isRollback unforceable={action === "abort"} />
       <ChangeSummary lead={lead} origins={origins} preview={effect} decision={confirm(!!effect, write)} />
     </>
   );

@@ -6,7 +6,7 @@ import { useData } from "../client/live";
 import { Ago, Badge, Command, Pager, Trouble, usePages, withoutOverrides, word } from "../components/parts";
 import { link, parameters, setParameter } from "../client/route";
 import { Table } from "../components/table";
-import { Done } from "./done";
+import { Done, type Reverted } from "./done";
 import { type Outcome, outcomeOf } from "./outcome";
 import { comparisonUrl, readComparison } from "./reads";
 import { RevertDialog, type Undoable } from "./revert";
@@ -20,7 +20,7 @@ export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
   const { data, error } = useData<RevisionList>(query(base + "/revisions", { limit: 50, cursor: pages.cursor, outcomes: true }), { fleet: fleet.name });
   const rollouts = useData<RolloutList>(base + "/rollouts?limit=50", { fleet: fleet.name });
   const [undoing, setUndoing] = useState<Undoable>();
-  const [result, setResult] = useState("");
+  const [result, setResult] = useState<Reverted>();
   const to = Number(parameters.value.get("to")), from = Number(parameters.value.get("from"));
   const here = link(tenant, "fleets", fleet.name, "history");
   const loaded = rollouts.data || rollouts.error ? data : undefined; // without the rollouts, a failed revision may look like a target
@@ -37,14 +37,14 @@ export function History({ tenant, fleet }: { tenant: string; fleet: Fleet }) {
   };
   const rollbackButton = (n: number) => isTarget(n) && offer(`Roll back to ${n}`, rollbackTo(n));
   const offer = (text: string, change: Undoable) => <button type="button" aria-haspopup="dialog" onClick={() => setUndoing(change)}>{text}</button>;
-  const finish = (outcome: string) => {
+  const finish = (outcome: Reverted) => {
     setUndoing(undefined);
     setResult(outcome);
   };
   const operator = mayChange(tenant, fleet.name);
   return (
     <section aria-label="History" class="history">
-      {result && <Done tenant={tenant} fleet={fleet.name} outcome={result} dismiss={() => setResult("")} />}
+      {result && <Done tenant={tenant} fleet={fleet.name} outcome={result} dismiss={() => setResult(undefined)} />}
       {undoing && <RevertDialog tenant={tenant} fleet={fleet.name} change={undoing} close={() => setUndoing(undefined)} done={finish} />}
       {to > 0 && (
         <Comparison tenant={tenant} fleet={fleet} from={from} to={to}>

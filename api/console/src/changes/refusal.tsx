@@ -1,10 +1,10 @@
 // Shows why the node refuses a write, and the ways out.
-import { useState } from "preact/hooks";
-import { Problem, path } from "../client/api";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { get, Problem, path } from "../client/api";
 import { useData } from "../client/live";
 import { Panel, Trouble } from "../components/parts";
-import type { Fleet } from "../wire";
-import { OriginList } from "./origins";
+import type { FieldError, Fleet, Rollout } from "../wire";
+import { OriginList, revisionOrigins } from "./origins";
 import { refusals } from "./reasons";
 import { RolloutPanel } from "./rollout";
 import type { Previewed, Write } from "./write";
@@ -15,11 +15,15 @@ interface Props {
   place?: { tenant: string; fleet: string };
   /** Set if the form shows the refusal's errors at its fields. */
   marked?: boolean;
+  /** Makes an error's line and path relative to the form's text. */
+  locate?: (error: FieldError) => FieldError;
   isRollback?: boolean;
+  /** Set if force does not help this write, although it helps others with the same refusal. */
+  unforceable?: boolean;
 }
 
 /** The refusal of a preview. It stays while it is overridden, so that the user sees what that accepts. */
-export function Refusal({ of, place, marked, isRollback }: Props) {
+export function Refusal({ of, place, marked, locate = (error) => error, isRollback, unforceable }: Props) {
   const known = of.refusal instanceof Problem && of.refusal.code in refusals ? of.refusal : undefined;
   const problem = known ?? of.forced;
   const reason = problem && refusals[problem.code];
@@ -27,7 +31,9 @@ export function Refusal({ of, place, marked, isRollback }: Props) {
   if (!problem || !reason) return other;
 
   const mustWait = problem.code === "rollout_unfinished"; // its message has only the commands for ecpctl
-  const details = problem.errors.length ? problem.errors.map((error) => error.detail) : [problem.message];
+  const errors: Partial<FieldError>[] = problem.errors.length
+    ? problem.errors.map(locate)
+    : [{ detail: problem.message }];
   const override = reason.override ?? (of.forced && refusals[of.forced.code]?.override);
   return (
     <>
@@ -37,32 +43,51 @@ export function Refusal({ of, place, marked, isRollback }: Props) {
         </p>
         {!mustWait && !marked && (
           <ul>
-            {details.map((detail) => (
-              <li key={detail}>{detail}</li>
+            {errors.map(({ line, path, detail }) => (
+              <li key={`${line} ${path} ${detail}`}>
+                {!!line && `Line ${line}: `}
+                {path && <code>{path}</code>} {detail}
+              </li>
             ))}
           </ul>
         )}
         {mustWait && place && <Unfinished {...place} refresh={of.refresh} />}
-        {override && (
+        {override && !unforceable && (
           <label>
             <input type="checkbox" name="force" checked={!!of.forced} onChange={of.toggleForce} /> {override}
           </label>
         )}
-        {known && of.forced && <p>This refusal cannot be overridden.</p>}
+        {of.forced && <p>{known ? "This refusal cannot be overridden." : "This also overrides every other check."}</p>}
       </section>
       {other}
     </>
   );
 }
 
-/** Opens the rollout in a dialog, so that the form keeps its input. */
+/** Reads a fleet, its rollout, and the revisions that this rollout has yet to deliver. */
+async function readUnfinished(url: string) {
+  const [fleet, rollout] = await Promise.all([get<Fleet>(url), get<Rollout>(`${url}/rollout`)]);
+  // Revisions after a kept pause only wait for it.
+  const last = (rollout.state === "Paused" && rollout.kept_since) || rollout.to;
+  return { fleet, rollout, origins: await revisionOrigins(url, rollout.from + 1, last) };
+}
+
+/** Asks again whenever the rollout moves. It opens the rollout in a dialog, so that the form keeps its input. */
 function Unfinished({ tenant, fleet: name, refresh }: { tenant: string; fleet: string; refresh: () => void }) {
-  const { data: fleet, error } = useData<Fleet>(path("tenants", tenant, "fleets", name), { fleet: name });
+  const { data, error } = useData(path("tenants", tenant, "fleets", name), { fleet: name, read: readUnfinished });
   const [isReviewing, setReviewing] = useState(false);
-  if (!fleet) return <Trouble error={error} />;
+  const progress = data && [data.rollout.to, data.rollout.state, data.rollout.step].join();
+  const refusedAt = useRef(progress);
+  refusedAt.current ??= progress;
+  const isOutdated = progress !== refusedAt.current || !!data?.rollout.ended;
+  useEffect(() => {
+    if (isOutdated && !isReviewing) refresh();
+  }, [isOutdated]);
+
+  if (!data) return <Trouble error={error} />;
   return (
     <>
-      {fleet.changed && <OriginList origins={{ items: [{ title: `Revision ${fleet.revision}`, ...fleet.changed }] }} />}
+      <OriginList origins={data.origins} />
       <div class="actions">
         <button type="button" aria-haspopup="dialog" onClick={() => setReviewing(true)}>
           Review the rollout…
@@ -73,7 +98,7 @@ function Unfinished({ tenant, fleet: name, refresh }: { tenant: string; fleet: s
       </div>
       {isReviewing && (
         <Panel title={`Rollout of fleet ${name}`} close={refresh}>
-          <RolloutPanel tenant={tenant} fleet={fleet} />
+          <RolloutPanel tenant={tenant} fleet={data.fleet} />
         </Panel>
       )}
     </>

@@ -3,9 +3,11 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { get, mayChange, path, Problem, query, send } from "../client/api";
 import { revisions } from "./confirm";
+import type { Reverted } from "./done";
 import { getIfKept, type Origins, revisionOrigins, versionOrigins } from "./origins";
 import { Question, Refusal } from "./refusal";
 import { ChangeSummary, type Preview, Reach } from "./summary";
+import { followWrite } from "./undone";
 import { allChanges } from "../components/diff";
 import { type Overrides, sendDryRun, useWrite } from "./write";
 import { useData } from "../client/live";
@@ -27,7 +29,7 @@ interface Plan {
   /** What the preview does not show. */
   details?: ComponentChildren;
   /** Absent if there is nothing to change. */
-  write?: (probe?: string) => Promise<{ outcome: string; notices?: FieldError[] }>;
+  write?: (probe?: string) => Promise<Reverted & { notices?: FieldError[] }>;
 }
 
 /** Returns the revision or version that the change's rollback restores, or 0 if there is none. */
@@ -85,23 +87,26 @@ async function planRevision({ tenant, fleet, change }: Target, { force, probe }:
     ),
     write: async (probe) => {
       const done = await send<Changed>("POST", query(url, { force, probe: alone && probe }), { ...body, expect_revision: preview.revision });
+      followWrite(tenant, fleet, done);
       const what = alone ? `reverts revision ${revision}` : `restores revision ${restored(change)}`;
       const unseen = done.notices?.filter((n) => !preview.notices?.some((seen) => seen.detail === n.detail));
-      return { outcome: `Revision ${done.revision} ${what}.`, notices: unseen };
+      return { text: `Revision ${done.revision} ${what}.`, revision: done.revision, notices: unseen };
     },
   };
 }
 
-/** Plans the rollback of endpoints or a secret. */
-async function planVersion(base: string, change: Undoable, version: string | undefined): Promise<Plan> {
+/** Plans the rollback of endpoints or a secret. `part` combines endpoints with discovered ones. */
+export async function planVersion(base: string, change: Undoable, version = "none", part?: string): Promise<Plan> {
   const to = restored(change);
-  const write = (dry_run: boolean) => send<EndpointsWritten | SecretWritten>("POST", query(base + "/rollback", { dry_run }), { to, expect_version: version });
+  const write = (dry_run: boolean) => (
+    send<EndpointsWritten | SecretWritten>("POST", query(base + "/rollback", { dry_run, part }), { to, expect_version: version })
+  );
   const preview = await write(true);
   return {
     lead: <p>This restores <b>version {to}</b> of {change.kind} <b>{change.name}</b>, immediately and in every fleet that uses it.</p>,
     origins: await versionOrigins(base, to),
     preview: { warnings: preview.warnings, notices: preview.notices, sitesUnknown: true },
-    write: () => write(false).then(({ notices }) => ({ notices, outcome: `Version ${to} of ${change.kind} ${change.name} is restored.` })),
+    write: () => write(false).then(({ notices }) => ({ notices, text: `Version ${to} of ${change.kind} ${change.name} is restored.` })),
   };
 }
 
@@ -132,8 +137,8 @@ async function planSecret({ tenant, change }: Target): Promise<Plan> {
   return { ...await planVersion(base, change, now.version), details };
 }
 
-/** A dialog about the change as it was when the dialog opened. done gets a sentence about the result. */
-export function RevertDialog({ close, done, ...opened }: Target & { close: () => void; done: (outcome: string) => void }) {
+/** A dialog about the change as it was when the dialog opened. */
+export function RevertDialog({ close, done, ...opened }: Target & { close: () => void; done: (result: Reverted) => void }) {
   const [change, setChange] = useState(opened.change);
   const target = { ...opened, change };
   const command = change.revert_only ?? change.revert!;
@@ -141,7 +146,8 @@ export function RevertDialog({ close, done, ...opened }: Target & { close: () =>
   const write = useWrite(command, {
     preview: (overrides) => planner(target, overrides),
     write: (plan, { probe }) => plan.write!(probe),
-    done: ({ outcome }) => done(outcome),
+    done: (result) => done(result),
+    missed: ({ text }) => text,
   });
   const { preview: plan, refusal: error } = write;
   const code = error instanceof Problem ? error.code : "";
@@ -158,7 +164,7 @@ export function RevertDialog({ close, done, ...opened }: Target & { close: () =>
   return (
     <Panel title={action(change) + "?"} dismiss="Cancel" close={close}>
       <Trouble error={write.failure} />
-      <Refusal of={write} place={target} isRollback={!change.revert_only} />
+      <Refusal of={write} place={target} isRollback={!change.revert_only} unforceable={change.kind !== "revision"} />
       {code === "has_source" && <p><a href={`${link(target.tenant, "services", change.name)}?back=${restored(change)}`}>Combine this version with the discovered endpoints</a></p>}
       <ChangeSummary lead={plan?.lead ?? (!error && <p class="hint">Loading the preview…</p>)} origins={plan?.origins} preview={plan?.preview} decision={decision}>
         {plan?.details}

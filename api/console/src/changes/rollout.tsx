@@ -67,7 +67,7 @@ export function RolloutPanel({ tenant, fleet }: { tenant: string; fleet: Fleet }
         {r.state === "Healthy" && r.from > 0 && r.to === fleet.revision && ask("undo", "Undo")}
       </div>}
       <Command text={`ecpctl rollout status --fleet ${word(fleet.name)}`} />
-      {asked && <Confirmation base={base} action={asked} now={r} close={() => setAsked(undefined)} done={done} />}
+      {asked && <Confirmation tenant={tenant} fleet={fleet.name} action={asked} now={r} close={() => setAsked(undefined)} done={done} />}
     </section>
   );
 }

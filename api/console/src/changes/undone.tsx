@@ -1,4 +1,4 @@
-// Follows each write of a form to its outcome. If the control plane undoes one, any page says why and offers its input.
+// Follows each write to its outcome. If the control plane undoes one, any page says why and offers its input.
 import { signal } from "@preact/signals";
 import { useEffect, useState } from "preact/hooks";
 import { path, query } from "../client/api";
@@ -7,14 +7,22 @@ import { address, go } from "../client/route";
 import { allChanges } from "../components/diff";
 import type { Changed, FleetStatus } from "../wire";
 
+/** The input of a form, for a correction. */
+export interface Submitted {
+  /** The address of the form. */
+  address: string;
+  /** It may contain secrets, so it stays in memory. */
+  input: unknown;
+  /** The undone write whose input the form has started with. */
+  corrects?: Write;
+}
+
 interface Write {
   tenant: string;
   fleet: string;
   revision: number;
-  /** The address of the form. */
-  form: string;
-  /** It may contain secrets, so it stays in memory. It is absent if the form has none worth keeping. */
-  input?: unknown;
+  /** Absent if there is no input worth keeping. */
+  form?: Submitted;
 }
 
 /** A fleet without proxies never decides an outcome, so only this many of the newest writes are followed. */
@@ -29,23 +37,31 @@ function forget(write?: Write) {
   writes.value = writes.value.filter((other) => other !== write);
 }
 
-/**
- * Returns the input to start a form with if the user has asked for it again, and a function to call after
- * each write.
- */
-export function useFollowedWrite<Input>(tenant: string) {
-  const [form] = useState(address.peek());
-  const [corrected] = useState(() => {
-    const write = reopened?.form === form ? reopened : undefined;
+/** Follows the revision that a write has created, if any. */
+export function followWrite(tenant: string, fleet: string, change: Changed | undefined, form?: Submitted) {
+  if (!change || !allChanges(change).length) return;
+  forget(form?.corrects);
+  writes.value = [...writes.value, { tenant, fleet, revision: change.revision, form }].slice(-mostWrites);
+}
+
+/** Returns the input to start a form with if the user has asked for it again. `submitted` is for followWrite. */
+export function useRestoredInput<Input>() {
+  const [opened] = useState(address.peek());
+  const [corrects] = useState(() => {
+    const write = reopened?.form?.address === opened ? reopened : undefined;
     reopened = undefined;
     return write;
   });
-  const follow = (fleet: string, change: Changed | undefined, input?: Input) => {
-    if (!change || !allChanges(change).length) return;
-    forget(corrected);
-    writes.value = [...writes.value, { tenant, fleet, revision: change.revision, form, input }].slice(-mostWrites);
-  };
-  return { restored: corrected?.input as Input | undefined, follow };
+  const submitted = (input: Input): Submitted => ({ address: opened, input, corrects });
+  return { restored: corrects?.form?.input as Input | undefined, submitted };
+}
+
+/** Watches a revision. `undone` is set only if it has failed, and not if somebody has reverted it. */
+export function useOutcome(tenant: string, fleet: string, revision?: number) {
+  const url = revision ? query(path("tenants", tenant, "fleets", fleet, "status"), { revision }) : "";
+  const { data } = useData<FleetStatus>(url, { fleet, kinds: /^(revision|rollout)_/ });
+  const wasRequested = data?.undone?.cause === "rollback" || data?.undone?.cause === "revert";
+  return { undone: wasRequested ? undefined : data?.undone, isSettled: data?.outcome === "stable" || wasRequested };
 }
 
 export function UndoneWrites() {
@@ -61,20 +77,16 @@ export function UndoneWrites() {
 }
 
 function UndoneWrite({ write }: { write: Write }) {
-  const { tenant, fleet, revision } = write;
-  const url = query(path("tenants", tenant, "fleets", fleet, "status"), { revision });
-  const { data } = useData<FleetStatus>(url, { fleet, kinds: /^(revision|rollout)_/ });
-  const undone = data?.undone;
-  const wasRequested = undone?.cause === "rollback" || undone?.cause === "revert";
-  const isSettled = data?.outcome === "stable" || wasRequested;
+  const { tenant, fleet, revision, form } = write;
+  const { undone, isSettled } = useOutcome(tenant, fleet, revision);
   useEffect(() => {
     if (isSettled) forget(write);
   }, [isSettled]);
 
-  if (!undone || wasRequested) return null;
-  const reopen = () => {
+  if (!undone) return null;
+  const reopen = (to: string) => {
     reopened = write;
-    go(write.form);
+    go(to);
   };
   return (
     <section class="card findings attention" role="alert" aria-label="Outcome of your change">
@@ -82,8 +94,8 @@ function UndoneWrite({ write }: { write: Write }) {
         <h2>Your change to fleet {fleet} was rolled back</h2>
         <small>Revision {revision}</small>
         <div class="actions">
-          {!!write.input && address.value !== write.form && (
-            <button type="button" onClick={reopen}>
+          {form && address.value !== form.address && (
+            <button type="button" onClick={() => reopen(form.address)}>
               Edit my input
             </button>
           )}

@@ -1,8 +1,7 @@
 // The life of every reviewed write: its preview, the override of a refusal, and the write itself.
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { isTransient, Problem, send } from "../client/api";
 import { showFindings } from "../components/findings";
-import { useDryRun } from "../components/form";
 import type { FieldError } from "../wire";
 import { probeRefusals, refusals } from "./reasons";
 
@@ -19,8 +18,8 @@ export interface Previewed<T> {
   toggleForce: () => void;
   /** Discards the preview and any override, and asks again. */
   refresh: () => void;
-  /** Differs for each request, refresh and override. */
-  key: string;
+  /** Differs for each edit, refresh and override. */
+  key: symbol;
 }
 
 /** Sends a dry run. It fails if the write would, also for the one refusal that a dry run has as a notice. */
@@ -33,18 +32,52 @@ export async function sendDryRun<T>(method: string, url: string, body: unknown):
   return result;
 }
 
+/** Returns a new symbol whenever a value changes, even to an earlier one. */
+function useEpoch(...values: unknown[]): symbol {
+  return useMemo(() => Symbol(), values);
+}
+
+const typingPauseMs = 400;
+const retryPauseMs = 2000;
+
+/** Runs a dry run once typing pauses, and again after a transient failure. */
+function useDryRun<T>(key: symbol, run?: () => Promise<T>): { result?: T; error?: unknown } {
+  const [outcome, setOutcome] = useState<{ key: symbol; result?: T; error?: unknown }>();
+  useEffect(() => {
+    if (!run) return;
+    let wanted = true;
+    const attempt = async () => {
+      try {
+        const result = await run();
+        if (wanted) setOutcome({ key, result });
+      } catch (error) {
+        if (!wanted) return;
+        setOutcome({ key, error });
+        if (isTransient(error)) timer = setTimeout(attempt, retryPauseMs);
+      }
+    };
+    let timer = setTimeout(attempt, typingPauseMs);
+    return () => {
+      wanted = false;
+      clearTimeout(timer);
+    };
+  }, [key]);
+  return outcome?.key === key ? outcome : {};
+}
+
 /**
  * Previews a write. `request` identifies its content, and "" previews nothing. Force silences every check, so it
  * ends when the request or the fleet may have changed.
  */
 export function usePreview<T>(request: string, run: (overrides: Overrides) => Promise<T>): Previewed<T> {
   const [round, setRound] = useState(0);
-  const [override, setOverride] = useState<{ subject: string; refusal: Problem }>();
-  const subject = `${round} ${request}`;
+  const [override, setOverride] = useState<{ subject: symbol; refusal: Problem }>();
+  const subject = useEpoch(request, round);
   const forced = override?.subject === subject ? override.refusal : undefined;
-  const key = request && `${!!forced} ${subject}`;
+  const key = useEpoch(subject, forced);
   // A forced write is not probed, so its preview is.
-  const { result, error } = useDryRun(key, () => run(forced ? { force: true, probe: "refuse" } : { force: false }));
+  const overrides = forced ? { force: true, probe: "refuse" } : { force: false };
+  const { result, error } = useDryRun(key, request ? () => run(overrides) : undefined);
   return {
     preview: result,
     refusal: error,
@@ -61,6 +94,8 @@ interface Steps<T, Result> {
   write: (preview: T, overrides: Overrides) => Promise<Result>;
   /** Not called if the form has closed, because the user may be in another one by then. */
   done: (result: Result) => void;
+  /** Returns the message that replaces `done` if the form has closed. */
+  missed?: (result: Result) => string | undefined;
 }
 
 export interface Write<T> extends Previewed<T> {
@@ -80,12 +115,13 @@ export interface Write<T> extends Previewed<T> {
 /** Performs a write only as it was previewed, and shows the findings in its result. */
 export function useWrite<T, Result extends { notices?: FieldError[] }>(
   request: string,
-  { preview: run, write, done }: Steps<T, Result>,
+  { preview: run, write, done, missed }: Steps<T, Result>,
 ): Write<T> {
   const previewed = usePreview(request, run);
   const { preview, forced, key } = previewed;
+  const edit = useEpoch(request);
   const [busy, setBusy] = useState(false);
-  const [failed, setFailed] = useState<{ request: string; key: string; error: unknown }>();
+  const [failed, setFailed] = useState<{ edit: symbol; key: symbol; error: unknown }>();
   const isOpen = useRef(true);
   useLayoutEffect(
     () => () => {
@@ -100,10 +136,10 @@ export function useWrite<T, Result extends { notices?: FieldError[] }>(
     try {
       const result = await write(preview, { force: !!forced, probe });
       setFailed(undefined);
-      showFindings(result);
+      showFindings(result, isOpen.current ? undefined : missed?.(result));
       if (isOpen.current) done(result);
     } catch (error) {
-      setFailed({ request, key, error });
+      setFailed({ edit, key, error });
       if (!isProbeRefusal(error)) previewed.refresh(); // somebody else may have changed the fleet
     } finally {
       setBusy(false);
@@ -111,9 +147,9 @@ export function useWrite<T, Result extends { notices?: FieldError[] }>(
   }
 
   const error = busy ? undefined : failed?.error;
-  const unconfirmed = isUnconfirmed(error);
+  const unconfirmed = error instanceof Problem && error.unconfirmed;
   const isAsking = isProbeRefusal(error) && failed?.key === key;
-  const isRelevant = unconfirmed || failed?.request === request;
+  const isRelevant = unconfirmed || failed?.edit === edit;
   return {
     ...previewed,
     ready: !!preview && !busy,
@@ -132,14 +168,16 @@ function isProbeRefusal(error: unknown): boolean {
   return error instanceof Problem && probeRefusals.includes(error.code);
 }
 
-function isUnconfirmed(error: unknown): boolean {
-  return isTransient(error) || (error instanceof Problem && error.code === "outcome_unknown");
-}
-
 function describe(error: unknown): unknown {
   if (!(error instanceof Problem)) return error;
   if (isProbeRefusal(error)) return undefined;
-  if (isUnconfirmed(error)) return `Your change may or may not have been saved: ${error.message}`;
+  // A write to a site lists the certificate steps that it has completed before it failed.
+  const completed = error.errors.filter(({ path }) => path === "actions");
+  const reworded = (message: string) => new Problem(error.status, error.code, message, completed);
+  if (error.unconfirmed) return reworded(`Your change may or may not have been saved: ${error.message}`);
+  if (isTransient(error)) return `Nothing was saved: ${error.message}`;
   const isOutdated = error.code === "revision_conflict" || error.code in refusals;
-  return isOutdated ? "Nothing was changed, because the preview was out of date. Review the new one." : error;
+  if (!isOutdated) return error;
+  const extent = completed.length ? "Only the steps below were completed" : "Nothing was changed";
+  return reworded(`${extent}, because the preview was out of date. Review the new one.`);
 }

@@ -112,6 +112,9 @@ export async function send<T>(method: string, url: string, body?: unknown): Prom
     try {
       return await request<T>(url, init);
     } catch (e) {
+      if (!(e instanceof Problem)) throw e;
+      const isDryRun = /[?&]dry_run=true/.test(url);
+      e.unconfirmed = !isDryRun && (isTransient(e) || e.code === "outcome_unknown");
       if (attempt === 10 || !isTransient(e)) throw e;
       await new Promise((resolve) => setTimeout(resolve, 1000));
     }

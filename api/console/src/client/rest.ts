@@ -3,6 +3,9 @@ import type { FieldError, SiteReadiness } from "../wire";
 
 /** A refusal of the API, or status 0 when no answer came. */
 export class Problem extends Error {
+  /** Set if it has ended a write that may have had its effect. */
+  unconfirmed = false;
+
   constructor(readonly status: number, readonly code: string, detail: string, readonly errors: FieldError[] = [], readonly readiness?: SiteReadiness) {
     super(detail);
   }

@@ -1,59 +1,49 @@
-// Takes endpoints or a secret back to an earlier content.
+// Rolls endpoints or a secret back to a previous version.
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { get, query, send } from "../client/api";
-import { type Origins, versionOrigins } from "../changes/origins";
+import { getIfKept } from "../changes/origins";
+import { Refusal } from "../changes/refusal";
+import { planVersion } from "../changes/revert";
 import { ChangeSummary } from "../changes/summary";
+import { useWrite } from "../changes/write";
 import { focusHeading } from "../shell/focus";
-import { showFindings } from "./findings";
-import { Button, few, Trouble } from "./parts";
+import { few, Trouble } from "./parts";
 import { setParameter } from "../client/route";
-import type { EndpointsWritten, PastEndpoints, SecretWritten } from "../wire";
 
-type Written = EndpointsWritten | SecretWritten;
-
-interface Trial { written?: Written; origins?: Origins; error?: unknown }
-
-/** Asks before anything is written, and shows what the API warns of. */
-export function GoBack({ base, to, sources = [], done, children }: {
-  base: string; to: number;
-  /** Those that the service follows. A rollback cannot say where the earlier endpoints stand then. */
+/** Previews the rollback, which then fails if somebody else has written in the meantime. */
+export function GoBack({ base, kind, name, to, sources = [], done, children }: {
+  base: string; kind: "endpoints" | "secret"; name: string; to: number;
+  /** The sources that discover the service's endpoints. */
   sources?: string[];
   done: () => void; children: ComponentChildren;
 }) {
   const [part, setPart] = useState("add");
   const followed = sources.length > 0;
-  const write = async (dry_run: boolean) => {
-    if (!followed) return send<Written>("POST", query(base + "/rollback", { dry_run }), { to });
-    const { resource } = await get<PastEndpoints>(`${base}/history?n=${to}`);
-    return send<Written>("PUT", query(base, { part, dry_run }), resource);
-  };
-  const [trial, setTrial] = useState<Trial>({});
-  useEffect(() => {
-    let wanted = true;
-    const settle = (result: Trial) => { if (wanted) setTrial(result); };
-    setTrial({});
-    Promise.all([write(true), versionOrigins(base, to)]).then(([written, origins]) => settle({ written, origins }), (error) => settle({ error }));
-    return () => { wanted = false; };
-  }, [base, to, followed, part]);
   const heading = useRef<HTMLHeadingElement>(null);
   useEffect(() => heading.current?.focus(), [to]); // the link that has opened it can be far below
   const close = () => {
     focusHeading();
     setParameter("back", "");
   };
-  const back = async () => {
-    showFindings(await write(false));
-    done();
-    close();
-  };
+  const write = useWrite(JSON.stringify([base, to, followed, part]), {
+    preview: async () => {
+      const now = await getIfKept<{ version: string }>(base);
+      return planVersion(base, { kind, name, revert_to: to }, now?.version, followed ? part : undefined);
+    },
+    write: (plan) => plan.write!(),
+    done: () => {
+      done();
+      close();
+    },
+    missed: ({ text }) => text,
+  });
+  const plan = write.preview;
   const decision = (
     <div class="actions">
-      <Button kind="main" work={back} disabled={!trial.written}>Roll back to version {to}</Button>
+      <button type="button" class="main" onClick={write.apply} disabled={!write.ready}>Roll back to version {to}</button>
       <button type="button" onClick={close}>Cancel</button>
     </div>
   );
-  const { warnings, notices } = trial.written ?? {};
   return (
     <section class="card" aria-label="Roll back">
       <h2 ref={heading} tabIndex={-1}>Roll back to version {to}?</h2>
@@ -65,8 +55,9 @@ export function GoBack({ base, to, sources = [], done, children }: {
           </select>
         </label>
       )}
-      <Trouble error={trial.error} />
-      <ChangeSummary lead={<p>The rollback reaches all affected proxies immediately.</p>} origins={trial.origins} preview={{ warnings, notices }} decision={decision}>
+      <Trouble error={write.failure} />
+      <Refusal of={write} isRollback unforceable />
+      <ChangeSummary lead={plan?.lead} origins={plan?.origins} preview={plan?.preview} decision={decision}>
         {children}
       </ChangeSummary>
     </section>

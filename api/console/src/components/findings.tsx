@@ -5,22 +5,24 @@ import { Remarks } from "./diff";
 import type { FieldError } from "../wire";
 
 /** The findings of the last write. They outlive its form, because the console then opens another page. */
-const written = signal<FieldError[]>([]);
+const written = signal<{ findings: FieldError[]; message?: string }>({ findings: [] });
 
-/** Shows the findings in the response to a write. */
-export function showFindings({ notices = [] }: { notices?: FieldError[] }) {
-  written.value = notices.filter((n) => n.finding);
+/** Shows the findings in the response to a write, and any message that its form could no longer show. */
+export function showFindings({ notices = [] }: { notices?: FieldError[] }, message?: string) {
+  written.value = { findings: notices.filter((n) => n.finding), message };
 }
 
 /** Shows the findings of the last write until they are dismissed. */
 export function WrittenFindings() {
-  const dismiss = () => { written.value = []; };
+  const dismiss = () => showFindings({});
   useEffect(() => dismiss, []); // they are not for the next tenant or user
-  if (!written.value.length) return null;
+  const { findings, message } = written.value;
+  if (!findings.length && !message) return null;
   return (
     <section class="card findings" role="status" aria-label="Findings">
-      <div class="row"><h2>The change was applied, with findings</h2><button type="button" onClick={dismiss}>Dismiss</button></div>
-      <Remarks notices={written.value} />
+      <div class="row"><h2>The change was applied{findings.length > 0 && ", with findings"}</h2><button type="button" onClick={dismiss}>Dismiss</button></div>
+      {message && <p>{message}</p>}
+      <Remarks notices={findings} />
     </section>
   );
 }

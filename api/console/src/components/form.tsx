@@ -1,7 +1,6 @@
 // The parts of forms: labelled fields with their errors, and submission.
 import type { ComponentChildren } from "preact";
 import { useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { isTransient } from "../client/api";
 import { parameters, setParameter } from "../client/route";
 
 /** The attributes that connect a control to its label, hint and errors. */
@@ -53,10 +52,9 @@ export function useDraft<T extends Record<string, string>>(initial: T) {
   return { draft, set, bind, replace: setDraft };
 }
 
-/** Runs work when a form is submitted, once at a time, and keeps its error until subject changes. */
-export function useSubmit(work: () => Promise<unknown>, subject?: unknown) {
+/** Runs work when a form is submitted, once at a time, and keeps its error. */
+export function useSubmit(work: () => Promise<unknown>) {
   const [{ busy, error }, setState] = useState<{ busy: boolean; error?: unknown }>({ busy: false });
-  useEffect(() => setState((old) => ({ busy: old.busy })), [subject]);
   const onSubmit = (e: Event) => {
     e.preventDefault();
     if (busy) return;
@@ -64,34 +62,6 @@ export function useSubmit(work: () => Promise<unknown>, subject?: unknown) {
     work().then(() => setState({ busy: false }), (error) => setState({ busy: false, error }));
   };
   return { busy, error, onSubmit };
-}
-
-const typingPauseMs = 400;
-const retryPauseMs = 2000;
-
-/**
- * Runs a dry run once typing pauses, and again after a transient failure. key identifies its request, and "" runs none.
- * The outcome is always that of the current key.
- */
-export function useDryRun<T>(key: string, run: () => Promise<T>): { result?: T; error?: unknown } {
-  const [outcome, setOutcome] = useState<{ key: string; result?: T; error?: unknown }>({ key: "" });
-  useEffect(() => {
-    if (!key) return;
-    let wanted = true;
-    const attempt = async () => {
-      try {
-        const result = await run();
-        if (wanted) setOutcome({ key, result });
-      } catch (error) {
-        if (!wanted) return;
-        setOutcome({ key, error });
-        if (isTransient(error)) timer = setTimeout(attempt, retryPauseMs);
-      }
-    };
-    let timer = setTimeout(attempt, typingPauseMs);
-    return () => { wanted = false; clearTimeout(timer); };
-  }, [key]);
-  return outcome.key === key ? outcome : {};
 }
 
 /** A text filter. Its value is a parameter of the page's address, so that a link has it too. */

@@ -84,7 +84,7 @@ export function Button({ work, children, kind = "", disabled }: {
   );
 }
 
-/** A side panel. As a modal dialog, it closes on Escape and then returns the focus. A click beside it closes it only until it has input. */
+/** A side panel. As a modal dialog, it closes on Escape and then returns the focus. A click beside it or on a link closes it only until it has input. */
 export function Panel({ title, dismiss = "Close", close, children }: {
   title: ComponentChildren; dismiss?: string; close: () => void; children: ComponentChildren;
 }) {
@@ -98,12 +98,19 @@ export function Panel({ title, dismiss = "Close", close, children }: {
   };
   const [hasInput, setHasInput] = useState(false);
   useUnsaved(hasInput);
+  useEffect(() => {
+    // The router has already asked about the input, and restored the address if the user stays.
+    const onNavigation = (e: HashChangeEvent) => { if (hasInput && e.newURL === location.href) hide(); };
+    addEventListener("hashchange", onNavigation);
+    return () => removeEventListener("hashchange", onNavigation);
+  }, [hasInput]);
   // A text selection that ends beside the panel is also a click on the dialog, so only the press counts.
   const pressedBeside = useRef(false);
   const onPointerDown = (e: Event) => { pressedBeside.current = e.target === dialog.current; };
   const onClick = (e: MouseEvent) => {
-    const dismisses = e.target === dialog.current && pressedBeside.current && !hasInput;
-    if (dismisses || (e.target as Element).closest("a")) hide();
+    const isBeside = e.target === dialog.current && pressedBeside.current;
+    const isLink = !!(e.target as Element).closest("a");
+    if (!hasInput && (isBeside || isLink)) hide();
   };
   const onCancel = (e: Event) => { if (e.target === dialog.current) hide(); }; // that of a file picker bubbles
   return (

@@ -34,7 +34,7 @@ export function Overview({ tenant }: { tenant: string }) {
         {hasRole("operator", tenant) && <div class="actions"><a class="button" href={link(tenant, "new-site")}>Add site</a></div>}
       </div>
       <Approvals tenant={tenant} fleets={awaitingApproval} />
-      <StatusCard tenant={tenant} failing={sites?.items[0]?.traffic.health === "failing"} mayHaveSites={sites?.total !== 0}
+      <StatusCard tenant={tenant} failing={sites?.items[0]?.traffic.health === "failing"} sites={sites?.total}
         approvals={awaitingApproval.map((f) => f.name)} />
       <TrafficChart tenant={tenant} />
       <Nodes tenant={tenant} />

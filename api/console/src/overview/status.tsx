@@ -13,8 +13,8 @@ interface Props {
   tenant: string;
   /** The page shows a failing site, which takes less evidence than a problem. */
   failing: boolean;
-  /** False only if the tenant is known to have no site. */
-  mayHaveSites: boolean;
+  /** The number of the tenant's sites, if it is known. */
+  sites?: number;
   /** The fleets whose approvals the page shows, so that they need no note. */
   approvals?: string[];
 }
@@ -32,14 +32,14 @@ export function StatusCard(props: Props) {
   );
 }
 
-function Checkup({ tenant, status, failing, mayHaveSites, approvals = [] }: Props & { status: Status }) {
+function Checkup({ tenant, status, failing, sites, approvals = [] }: Props & { status: Status }) {
   const { problems, checked, omitted = 0 } = status;
   const notes = mergeUnchecked(status.notes).filter((n) => !(isApproval(n) && approvals.includes(n.subject)));
   return (
     <section class={`card checkup ${cardLook(problems[0], failing)}`} aria-label="Problems">
       <div class="row">
-        <h2>{problems.length ? count(problems.length + omitted, "problem") : <NoProblems failing={failing} unchecked={mayHaveSites && !checked.sites} />}</h2>
-        <small>Checked {count(checked.nodes, "node")}, {count(checked.proxies, "proxy", "proxies")} and {count(checked.sites, "site")}</small>
+        <h2>{problems.length ? count(problems.length + omitted, "problem") : <NoProblems failing={failing} checked={checked.sites} sites={sites} />}</h2>
+        <small>Checked {count(checked.nodes, "node")}, {count(checked.proxies, "proxy", "proxies")} and {share(checked.sites, sites)}</small>
       </div>
       <ProblemList tenant={tenant} problems={problems} limit={shown} />
       {notes.length > 0 && <details open={failing && notes.length <= shown}><summary>{count(notes.length, "note")}</summary><ProblemList tenant={tenant} problems={notes} /></details>}
@@ -63,10 +63,16 @@ function cardLook(worst: StatusProblem | undefined, failing: boolean): string {
   return worst || failing || silent.value ? "warning" : "";
 }
 
-/** unchecked means that no site has a verdict, as after a restart or without metrics. */
-function NoProblems({ failing, unchecked }: { failing: boolean; unchecked: boolean }) {
+/** Returns "3 sites", or "1 of 3 sites". */
+function share(checked: number, sites = checked): string {
+  return checked < sites ? `${checked.toLocaleString("en")} of ${count(sites, "site")}` : count(checked, "site");
+}
+
+/** A site is not checked after a restart, or without metrics. */
+function NoProblems({ failing, checked, sites }: { failing: boolean; checked: number; sites?: number }) {
   if (silent.value) return <Badge state="unknown">Status unknown</Badge>;
   if (failing) return <Badge state="suspect">A site is failing, but no outage is confirmed</Badge>;
-  if (unchecked) return <Badge state="unknown">No site has been checked</Badge>;
+  if (!checked && sites !== 0) return <Badge state="unknown">No site has been checked</Badge>;
+  if (sites && checked < sites) return <Badge state="unknown">No problems in {share(checked, sites)}</Badge>;
   return <Badge state="ok">No problems</Badge>;
 }

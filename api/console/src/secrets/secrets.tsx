@@ -66,7 +66,7 @@ export function SecretPage({ tenant, name }: { tenant: string; name: string }) {
         <dt>Used by</dt><dd><Uses tenant={tenant} of={{ secret: name }} /></dd>
       </dl>
       {earlier && (
-        <GoBack base={base} to={back} done={() => { reload(); reloadPast(); }}>
+        <GoBack base={base} kind="secret" name={name} to={back} done={() => { reload(); reloadPast(); }}>
           <p>This version is available to {earlier.fleets?.join(", ") ?? "all fleets"}.</p>
           <Certificates all={earlier.certificates} />
         </GoBack>

@@ -55,7 +55,7 @@ export function ServicePage({ tenant, name }: { tenant: string; name: string }) 
           )}
         </dl>
       )}
-      {back && <GoBack base={base} to={Number(back)} sources={found} done={() => { reload(); reloadPast(); }}>{compare(present, back, replaced, true)}</GoBack>}
+      {back && <GoBack base={base} kind="endpoints" name={name} to={Number(back)} sources={found} done={() => { reload(); reloadPast(); }}>{compare(present, back, replaced, true)}</GoBack>}
       {now?.unhealthy_hosts?.map((h) => (
         <p class="detail"><code>{h.address}</code> in fleet {h.fleet}, cluster {backendName(h.cluster)}: <Unhealthy tenant={tenant} report={h} /></p>
       ))}

@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { mayChange, path, Problem } from "../client/api";
 import { Conflict } from "../changes/conflict";
 import { Question, Refusal } from "../changes/refusal";
-import { useFollowedWrite } from "../changes/undone";
+import { useRestoredInput } from "../changes/undone";
 import { siteControls } from "./controls";
 import { allChanges } from "../components/diff";
 import { describeDraft, draftOf, hasBackend, isPortOnly, mergeDraft, patchOf, type Draft } from "./draft";
@@ -12,7 +12,7 @@ import { needsTerms } from "../secrets/issuers";
 import { useData } from "../client/live";
 import { optionSections } from "./options";
 import { Badge, Command, count, Panel, Trouble, useTitle, word } from "../components/parts";
-import { lostPasswords, type NewPasswords, Passwords } from "./passwords";
+import { type NewPasswords, Passwords } from "./passwords";
 import { goAfterSave, link } from "../client/route";
 import { useUnsaved } from "../client/unsaved";
 import { Effect, type Settings, settingsOf, sitePath, useSiteBase, useSiteWrite } from "./sitewrite";
@@ -51,7 +51,7 @@ export function EditSite({ tenant, fleet, host }: { tenant: string; fleet: strin
 
 /** fleets are the choices for a new site, and loaded has the settings of an existing one. */
 function SiteForm({ tenant, place, loaded, fleets }: { tenant: string; place: { host: string; fleet: string }; loaded?: Settings; fleets?: string[] }) {
-  const { restored, follow } = useFollowedWrite<{ base?: Settings; draft: Draft; message: string }>(tenant);
+  const { restored, submitted } = useRestoredInput<{ base?: Settings; draft: Draft; message: string }>();
   const base = useSiteBase(sitePath(tenant, place.fleet, place.host), restored ? restored.base : loaded);
   const draftFor = (site?: Settings) => draftOf(place.host, place.fleet, site?.spec);
   const stored = draftFor(base.value), form = useDraft(restored?.draft ?? stored), { draft } = form;
@@ -72,12 +72,8 @@ function SiteForm({ tenant, place, loaded, fleets }: { tenant: string; place: { 
     body: patch,
     message: message || undefined,
     base: loaded && base,
-    follow: (change) => follow(fleet, change, { base: base.value, draft, message }),
-    done: (written, preview) => {
-      const generated = written.passwords ?? (patch.basic_auth_user && lostPasswords(preview));
-      if (generated) setPasswords(generated);
-      else leave();
-    },
+    form: submitted({ base: base.value, draft, message }),
+    done: (generated) => (generated ? setPasswords(generated) : leave()),
   });
   const { preview: result, refusal } = write;
   if (passwords) return <Passwords passwords={passwords} close={leave} />;
@@ -152,12 +148,10 @@ function SiteForm({ tenant, place, loaded, fleets }: { tenant: string; place: { 
 }
 
 function Deletion({ tenant, fleet, host }: { tenant: string; fleet: string; host: string }) {
-  const { follow } = useFollowedWrite(tenant);
   const write = useSiteWrite({
     method: "DELETE",
     url: sitePath(tenant, fleet, host),
     body: {},
-    follow: (change) => follow(fleet, change),
     done: () => goAfterSave(link(tenant, "sites")),
   });
   const decision = <div class="actions"><button type="button" class="danger" disabled={!write.ready} onClick={write.apply}>Delete</button></div>;

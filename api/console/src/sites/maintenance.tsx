@@ -2,7 +2,6 @@
 import { useState } from "preact/hooks";
 import { Conflict } from "../changes/conflict";
 import { Question, Refusal } from "../changes/refusal";
-import { useFollowedWrite } from "../changes/undone";
 import { Field, TextFile } from "../components/form";
 import { Command, Panel, Trouble, word } from "../components/parts";
 import { describeDraft, draftOf } from "./draft";
@@ -25,14 +24,12 @@ export function MaintenanceDialog({ tenant, fleet, host, loaded, action, close }
   const [page, setPage] = useState(defaultPage), starts = action === "start", label = "Maintenance page";
   const url = sitePath(tenant, fleet, host);
   const base = useSiteBase(url, loaded);
-  const { follow } = useFollowedWrite(tenant);
   const write = useSiteWrite({
     method: "PATCH",
     url: page.trim() ? url : "",
     body: { maintenance: starts ? page : null },
     message: `${action} the maintenance of ${host}`,
     base,
-    follow: (change) => follow(fleet, change),
     done: close,
   });
   const draftFor = (site?: Settings) => draftOf(host, fleet, site?.spec);

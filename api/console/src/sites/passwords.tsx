@@ -13,6 +13,15 @@ export function lostPasswords(preview?: SiteChanged): NewPasswords | undefined {
   return added.length ? Object.fromEntries(added.map((user) => [user, ""])) : undefined;
 }
 
+const remedy =
+  "To generate them again, edit the site to remove these users, and then add them again. " +
+  "If the site has no other user, add a temporary one.";
+
+/** The message for passwords that have arrived after their form has closed. */
+export function missedPasswords(passwords: NewPasswords): string {
+  return `The passwords for ${Object.keys(passwords).join(", ")} are lost, because the form was closed. ${remedy}`;
+}
+
 export function Passwords({ passwords, close }: { passwords: NewPasswords; close: () => void }) {
   const areLost = !Object.values(passwords).some(Boolean);
   useUnsaved(!areLost);
@@ -23,9 +32,8 @@ export function Passwords({ passwords, close }: { passwords: NewPasswords; close
       </h2>
       {areLost ? (
         <p class="callout warning" role="alert">
-          The site is saved, but the response with the passwords for {Object.keys(passwords).join(", ")} did not arrive.
-          To generate them again, edit the site to remove these users, and then add them again. If the site has no other
-          user, add a temporary one.
+          The site is saved, but the response with the passwords for {Object.keys(passwords).join(", ")} did not arrive.{" "}
+          {remedy}
         </p>
       ) : (
         <>

@@ -8,7 +8,7 @@ import { MaintenanceDialog } from "./maintenance";
 import { Badge, Command, count, Trouble, useTitle, word } from "../components/parts";
 import { awaitsOrder, NotLive, ReadinessBadge } from "./readiness";
 import { RecentRequests } from "./requests";
-import { Done } from "../changes/done";
+import { Done, type Reverted } from "../changes/done";
 import { RevertDialog, RevertOffer } from "../changes/revert";
 import { link } from "../client/route";
 import { Routes } from "../routes/routes";
@@ -34,14 +34,14 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
   const readiness = site?.readiness ?? error?.readiness; // a site that was rolled back is not found
   const [dialog, setDialog] = useState<"start" | "end">();
   const [reverting, setReverting] = useState<SiteHistoryEntry>();
-  const [reverted, setReverted] = useState("");
+  const [reverted, setReverted] = useState<Reverted>();
   const closeMaintenance = () => {
     const wasApplied = !!document.querySelector("dialog[open]"); // Cancel closes the dialog first, which returns the focus
     setDialog(undefined);
     reload();
     if (wasApplied) setTimeout(focusHeading); // the button that has opened it is about to disappear
   };
-  const finishRevert = (outcome: string) => {
+  const finishRevert = (outcome: Reverted) => {
     setReverting(undefined);
     setReverted(outcome);
     reload();
@@ -71,7 +71,7 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
       )}
       {dialog && <MaintenanceDialog tenant={tenant} fleet={name} host={main} loaded={settingsOf(site)} action={dialog} close={closeMaintenance} />}
       {reverting && <RevertDialog tenant={tenant} fleet={name} change={reverting} close={() => setReverting(undefined)} done={finishRevert} />}
-      {reverted && <Done tenant={tenant} fleet={name} outcome={reverted} dismiss={() => setReverted("")}>Earlier errors still count until they leave the time range.</Done>}
+      {reverted && <Done tenant={tenant} fleet={name} outcome={reverted} dismiss={() => setReverted(undefined)}>Earlier errors still count until they leave the time range.</Done>}
       {site && !awaitsOrder(readiness) && <Incident tenant={tenant} site={site} revert={setReverting} />}
       {site && <><Figures site={site} /><Gaps of={[site]} /><MissingNodes missing={site.missing} /><Facts tenant={tenant} site={site} /></>}
       {site && <><Settings tenant={tenant} site={site} /><Timeline tenant={tenant} site={site} /></>}

@@ -4,9 +4,11 @@ import { path, query, send } from "../client/api";
 import { type Base, useBase } from "../changes/conflict";
 import { draftOrigins, getIfKept } from "../changes/origins";
 import { ChangeSummary, Reach } from "../changes/summary";
+import { followWrite, type Submitted } from "../changes/undone";
 import { type Overrides, sendDryRun, useWrite } from "../changes/write";
 import { allChanges } from "../components/diff";
 import { Advice } from "../components/health";
+import { lostPasswords, missedPasswords, type NewPasswords } from "./passwords";
 import type { Site, SiteChanged, SitePatch } from "../wire";
 
 export function sitePath(tenant: string, fleet: string, host: string): string { return path("tenants", tenant, "fleets", fleet, "sites", host); }
@@ -31,12 +33,11 @@ interface SiteWrite {
   message?: string;
   /** The site that the user has seen. Without it, the write expects the revision of its preview. */
   base?: Base<Settings>;
-  /** Gets every result, whereas done gets it only while the form is open. */
-  follow: (change: SiteChanged["change"]) => void;
-  done: (result: SiteChanged, preview: SiteChanged) => void;
+  form?: Submitted;
+  done: (passwords?: NewPasswords) => void;
 }
 
-export function useSiteWrite({ method, url, body, message, base, follow, done }: SiteWrite) {
+export function useSiteWrite({ method, url, body, message, base, form, done }: SiteWrite) {
   const version = base && (base.value?.version ?? "none");
   const isPatch = method === "PATCH";
   const address = ({ force, probe }: Overrides, dry_run: boolean) => (
@@ -49,10 +50,12 @@ export function useSiteWrite({ method, url, body, message, base, follow, done }:
       const expect_revision = affectsOthers ? preview.change?.revision : undefined;
       await base?.check();
       const result = await send<SiteChanged>(method, address(overrides, false), { ...body, message, expect_revision });
-      follow(result.change);
-      return { result, preview, notices: result.change?.notices };
+      followWrite(result.tenant, result.fleet, result.change, form);
+      const passwords = result.passwords ?? (body.basic_auth_user ? lostPasswords(preview) : undefined);
+      return { passwords, notices: result.change?.notices };
     },
-    done: ({ result, preview }) => done(result, preview),
+    done: ({ passwords }) => done(passwords),
+    missed: ({ passwords }) => passwords && missedPasswords(passwords),
   });
 }
 
