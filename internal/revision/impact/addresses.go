@@ -1,6 +1,7 @@
 package impact
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -40,8 +41,8 @@ func (d differences) nameAddresses(old, now *rule) {
 	}
 }
 
-// allowedRanges returns the address ranges in a rule's allow lists. It reports false if a list also denies
-// ranges, because an added range might then be either.
+// allowedRanges returns the address ranges in a rule's allow lists. It reports false if a list also denies or
+// excludes ranges, or has some for the destination, because an added range might then mean the opposite.
 func (r *rule) allowedRanges() (ranges map[string]bool, ok bool) {
 	ranges = map[string]bool{}
 	for _, config := range r.allowLists {
@@ -49,16 +50,33 @@ func (r *rule) allowedRanges() (ranges map[string]bool, ok bool) {
 		if config.UnmarshalTo(&perRoute) != nil || effectOfRBAC(perRoute.GetRbac()).kinds&DenyList != 0 {
 			return nil, false
 		}
-		_ = protorange.Range(perRoute.ProtoReflect(), func(path protopath.Values) error { // it never fails
-			if m, isMessage := path.Index(-1).Value.Interface().(protoreflect.Message); isMessage {
-				if cidr, isRange := m.Interface().(*corev3.CidrRange); isRange {
-					ranges[fmt.Sprintf("%s/%d", cidr.GetAddressPrefix(), cidr.GetPrefixLen().GetValue())] = true
-				}
+		err := protorange.Range(perRoute.ProtoReflect(), func(path protopath.Values) error {
+			m, isMessage := path.Index(-1).Value.Interface().(protoreflect.Message)
+			if !isMessage {
+				return nil
 			}
+			cidr, isRange := m.Interface().(*corev3.CidrRange)
+			if !isRange {
+				return nil
+			}
+			if slices.ContainsFunc(path.Path, leavesAllowedClients) {
+				return errOtherRange
+			}
+			ranges[fmt.Sprintf("%s/%d", cidr.GetAddressPrefix(), cidr.GetPrefixLen().GetValue())] = true
 			return nil
 		})
+		if err != nil {
+			return nil, false
+		}
 	}
 	return ranges, true
+}
+
+var errOtherRange = errors.New("the range is not one of allowed clients")
+
+func leavesAllowedClients(step protopath.Step) bool {
+	field := step.FieldDescriptor()
+	return field != nil && (field.Name() == "not_id" || field.Name() == "permissions")
 }
 
 // onlyIn returns the sorted items that only the first set has.
