@@ -80,15 +80,24 @@ func TestDiffRepeatsWarningsAboutSites(t *testing.T) {
 
 func TestDiffCountsRequestsOfOldRevision(t *testing.T) {
 	t.Parallel()
-	var hung atomic.Bool
+	var hung, isBrief atomic.Bool
+	var reporting atomic.Uint32
 	r := newRig(t, withEnvoy, func(_ *rig, _ *api.Config, d *api.Deps) {
-		live := siteTraffic(nil, nil) // as after a removal, the live statistics have no requests
+		// As after a removal, the live statistics have only the remaining rules.
+		live := siteTraffic(map[string][2]float64{"shop.route.rest": {1, 0}}, nil)
 		d.Traffic = func(ctx context.Context, q *trafficpb.Query) ([]*trafficpb.Answer, map[string]error) {
 			answers, failed := live(ctx, q)
 			for _, span := range q.GetSpans() {
-				period := &trafficpb.Period{StartAgeMs: 12_000, EndAgeMs: 2000}
+				if len(span.GetNames()) == 0 {
+					answers[0].Evidence = append(answers[0].Evidence, &trafficpb.Evidence{Proxies: reporting.Load()})
+					continue
+				}
+				period := &trafficpb.Period{StartAgeMs: 102_000, EndAgeMs: 2000}
+				if isBrief.Load() {
+					period.StartAgeMs = 12_000
+				}
 				if span.GetLast() == 1 && span.GetNames()[0] == "shop.route.cart" {
-					period.Counts = []float32{20, 5, 5}
+					period.Counts = []float32{200, 50, 50}
 				}
 				evidence := &trafficpb.Evidence{Periods: []*trafficpb.Period{period}}
 				if span.GetNames()[0] == "blog.route.cart" {
@@ -111,6 +120,14 @@ func TestDiffCountsRequestsOfOldRevision(t *testing.T) {
 		hasImpact(t, &wire.Changed{Impact: diff.Impact, ImpactTotal: diff.ImpactTotal}, len(rows), rows...)
 	}
 	const removed = " removed: rule removed"
+	want("shop.test /cart 3"+removed, "blog.test /cart null"+removed, "a.test /cart 0"+removed)
+	isBrief.Store(true)
+	want("shop.test /cart 30"+removed, "a.test /cart null"+removed, "blog.test /cart null"+removed)
+	isBrief.Store(false)
+
+	connect(t, r.ledger, "default", "edge", "edge-1", "10.0.0.1:1", 1) // it runs neither revision
+	want("shop.test /cart 3"+removed, "a.test /cart null"+removed, "blog.test /cart null"+removed)
+	reporting.Store(1)
 	want("shop.test /cart 3"+removed, "blog.test /cart null"+removed, "a.test /cart 0"+removed)
 	hung.Store(true)
 	want("shop.test /cart 3"+removed, "a.test /cart null"+removed, "blog.test /cart null"+removed)

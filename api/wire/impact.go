@@ -16,6 +16,7 @@ type Impact struct {
 	Rule   string `json:"rule"`
 	Effect string `json:"effect"`
 	Detail string `json:"detail"`
-	// RequestsPerSecond counts the forwarded requests of the last five minutes. It is nil if unknown.
+	// RequestsPerSecond counts the forwarded requests of the last five minutes, as far as the proxies have
+	// had the rule in that time. It is nil if unknown.
 	RequestsPerSecond *float64 `json:"requests_per_second,omitempty"`
 }

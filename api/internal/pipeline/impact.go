@@ -96,14 +96,17 @@ func (s *Service) earlierTraffic(ctx context.Context, tenant, fleet string, chan
 	}
 	answers, absent := s.deps.Traffic.Gather(ctx, &trafficpb.Query{Tenant: tenant, Fleets: []string{fleet}, Rows: rows})
 	routes := traffic.MergeRoutes(answers)[fleet]
-	connected := 0
+	routes.Truncated = routes.Truncated || len(absent) > 0 || routes.Reporting < s.connectedProxies(tenant, fleet)
+	return routes
+}
+
+func (s *Service) connectedProxies(tenant, fleet string) (connected int) {
 	for p := range s.node.State().ProxiesOf(tenant, fleet) {
 		if len(p.GetStreams()) > 0 {
 			connected++
 		}
 	}
-	routes.Truncated = routes.Truncated || len(absent) > 0 || routes.Reporting < connected
-	return routes
+	return connected
 }
 
 func effectOf(change impact.Change) string {

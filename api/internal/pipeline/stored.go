@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/review"
@@ -15,6 +16,13 @@ import (
 )
 
 // This file reviews a change that is already stored, for whoever approves it.
+
+const (
+	// minIdleSeconds is how long a rule must have been observed without requests to count as idle.
+	minIdleSeconds = 60
+	// maxCountingTime limits the queries for the requests of all rules. Later rules have unknown traffic.
+	maxCountingTime = 3 * time.Second
+)
 
 // AddDiffImpact adds the affected rules to the difference between two revisions. from may be nil. Warnings
 // also depend on the present endpoints and secrets, so only the latest revision gets them.
@@ -60,8 +68,17 @@ func (s *Service) journaledRequests(
 ) map[*impact.Route]requestCount {
 	counts := map[*impact.Route]requestCount{}
 	counted := slices.DeleteFunc(slices.Clone(changes), func(change impact.Change) bool { return !isCounted(change) })
+	if len(counted) == 0 {
+		return counts
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxCountingTime)
+	defer cancel()
+	partial = partial || !s.allProxiesRun(ctx, from, to)
 	for some := range slices.Chunk(counted, journal.MaxQuerySpans) {
-		q := &trafficpb.Query{Tenant: to.Info.GetTenant(), Fleets: []string{to.Info.GetFleet()}}
+		if ctx.Err() != nil {
+			break
+		}
+		q := journalQuery(to)
 		for _, change := range some {
 			q.Spans = append(q.Spans, spanOf(change, from.Info.GetRevision(), to.Info.GetRevision()))
 		}
@@ -74,11 +91,32 @@ func (s *Service) journaledRequests(
 				}
 			}
 			count := sumPeriods(periods)
-			count.partial = partial || len(absent) > 0
+			count.partial = partial || len(absent) > 0 || count.seconds < minIdleSeconds
 			counts[change.Old] = count
 		}
 	}
 	return counts
+}
+
+func journalQuery(rev *fsm.Revision) *trafficpb.Query {
+	return &trafficpb.Query{Tenant: rev.Info.GetTenant(), Fleets: []string{rev.Info.GetFleet()}}
+}
+
+// allProxiesRun reports whether each connected proxy reports for one of two revisions. The requests of a
+// proxy that is held at another one are not counted.
+func (s *Service) allProxiesRun(ctx context.Context, from, to *fsm.Revision) bool {
+	q := journalQuery(to)
+	for _, n := range []uint64{from.Info.GetRevision(), to.Info.GetRevision()} {
+		q.Spans = append(q.Spans, &trafficpb.Span{First: n, Last: n})
+	}
+	answers, _ := s.deps.Traffic.Gather(ctx, q) // an absent node's proxies are not counted
+	reporting := 0
+	for _, a := range answers {
+		for _, evidence := range a.GetEvidence() {
+			reporting += int(evidence.GetProxies())
+		}
+	}
+	return reporting >= s.connectedProxies(to.Info.GetTenant(), to.Info.GetFleet())
 }
 
 // spanOf selects a rule's requests in the old revision, and up to the new one if its names stay the same.
