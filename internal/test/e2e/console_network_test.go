@@ -65,6 +65,22 @@ func (p *editedSite) loseAllResponses() {
 
 // leaveSlowApply fills in another form while an Apply is still waiting for its response.
 func (p *editedSite) leaveSlowApply() {
+	p.intercept("hold the refusal of Apply", `async (url, init) => {
+		if (!isWrite(url, init)) return real(url, init);
+		restore();
+		await new Promise((resolve) => { window.refuse = resolve; });
+		return Response.json({code: "invalid", detail: "it was refused"}, {status: 422});
+	}`)
+	p.paste("[name=idle_timeout]", "5h")
+	p.press("Apply")
+	p.does("send the write", `window.refuse ? "" : "not yet"`)
+	p.goTo("new-site")
+	p.hasValue("[name=host]", "^$")
+	p.does("release the refusal", `refuse() ?? ""`)
+	p.sees("was not confirmed", "it was refused")
+	p.press("Dismiss")
+	p.does("return to the form", `history.back() ?? ""`)
+
 	p.intercept("hold the response to Apply", `async (url, init) => {
 		const response = await real(url, init);
 		if (!isWrite(url, init)) return response;

@@ -97,7 +97,7 @@ export function Reach({ of: { changed, documents, affected } }: { of: Changed })
 }
 
 /** Names the steps after which a rollout waits for a person, as a further sentence of a paragraph. */
-export function ApprovalStops({ steps }: { steps: RolloutStep[] }) {
+function ApprovalStops({ steps }: { steps: RolloutStep[] }) {
   const numbers = steps.flatMap((step, i) => (step.approval ? [i + 1] : []));
   if (!numbers.length) return null;
   return (

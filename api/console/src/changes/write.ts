@@ -1,7 +1,7 @@
 // The life of every reviewed write: its preview, the override of a refusal, and the write itself.
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { isTransient, Problem, send } from "../client/api";
-import { showFindings } from "../components/findings";
+import { showFailure, showFindings } from "../components/findings";
 import type { FieldError } from "../wire";
 import { probeRefusals, refusals } from "./reasons";
 
@@ -139,6 +139,7 @@ export function useWrite<T, Result extends { notices?: FieldError[] }>(
       showFindings(result, isOpen.current ? undefined : missed?.(result));
       if (isOpen.current) done(result);
     } catch (error) {
+      if (!isOpen.current) showFailure(error);
       setFailed({ edit, key, error });
       if (!isProbeRefusal(error)) previewed.refresh(); // somebody else may have changed the fleet
     } finally {

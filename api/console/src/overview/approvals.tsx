@@ -17,7 +17,7 @@ export function Approvals({ tenant, fleets }: { tenant: string; fleets: Fleet[] 
       <h2>{count(fleets.length, "rollout awaits", "rollouts await")} approval</h2>
       <ul>
         {fleets.map((fleet) => (
-          <Waiting key={fleet.name} tenant={tenant} fleet={fleet} />
+          <Waiting key={`${fleet.name}/${fleet.revision}`} tenant={tenant} fleet={fleet} />
         ))}
       </ul>
     </section>
@@ -26,7 +26,7 @@ export function Approvals({ tenant, fleets }: { tenant: string; fleets: Fleet[] 
 
 function Waiting({ tenant, fleet: { name, revision, changed } }: { tenant: string; fleet: Fleet }) {
   const action = mayChange(tenant, name) ? "Review" : "View";
-  const { data: rollout } = useData<Rollout>(path("tenants", tenant, "fleets", name, "rollout"), { fleet: name });
+  const { data: rollout } = useData<Rollout>(path("tenants", tenant, "fleets", name, "rollout"), { once: true });
   const earlier = rollout ? rollout.to - rollout.from - 1 : 0;
   const subject = `revision ${revision} of fleet ${name}`;
   return (
