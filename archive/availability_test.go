@@ -560,30 +560,60 @@ func wantDaysAddUp(t *testing.T, days, months []wire.ReportedAvailability) {
 	}
 }
 
-func TestAvailabilityStartsWithFirstProxy(t *testing.T) {
+// The console derives downtime from a row's average and length. The product must not depend on the
+// part of the day in which the fleet had proxies, or on the events that the archive has missed.
+func TestAvailabilityGivesTotalDowntime(t *testing.T) {
 	t.Parallel()
-	midnight := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -3)
-	dsn, l := local.TestDatabase(t), newLogAt(t, "c", "e", midnight.Add(-time.Hour))
-	w := l.start(dsn, 1)
-	l.putFleet("default", "edge", "ann")
-	l.advance(19 * time.Hour)
-	l.report(connected("p1", 1), connected("p2", 2))
-	l.advance(time.Hour)
-	l.report(disconnected("p1", 1), disconnected("p2", 2))
-	l.advance(62 * time.Second)
-	l.report(connected("p1", 3), connected("p2", 4))
-	open(t, dsn).digested(l)
-	w.reads()
+	const outage = 62 * time.Second
+	deleteProxy := &fsmpb.DeleteProxy{Tenant: "default", Id: "p1"}
+	for _, test := range []struct {
+		name              string
+		lateArchive, ends bool
+	}{
+		{name: "the fleet starts at 10:00"},
+		{name: "the fleet ends at 11:00", ends: true},
+		{name: "the archive starts on a running cluster", lateArchive: true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			t.Parallel()
+			midnight := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -3)
+			dsn, l := local.TestDatabase(t), newLogAt(t, "c", "e", midnight)
+			if !test.lateArchive {
+				l.start(dsn, 1)
+			}
+			l.putFleet("default", "edge", "ann")
+			l.advance(10 * time.Hour)
+			l.report(connected("p1", 1))
+			if test.lateArchive {
+				l.dropEvents()
+				l.start(dsn, 1)
+			}
+			d := open(t, dsn)
+			d.digested(l)
 
-	query := wire.ReportQuery{Since: midnight, Until: midnight.AddDate(0, 0, 2), Interval: "day", Limit: 1}
-	days := everything(t, query, w.Availability)
-	if len(days) != 2 || !days[0].FirstProxy.IsZero() {
-		t.Fatalf("want two days, of which the later one is whole: %+v", days)
-	}
-	first := days[1]
-	down := (1 - first.Availability) * first.To.Sub(first.FirstProxy).Seconds()
-	if math.Abs(down-62) > 1 {
-		t.Errorf("each of 2 proxies was down for 62 s, but %+v means %.0f s", first, down)
+			l.advance(time.Hour - outage)
+			l.report(disconnected("p1", 1))
+			l.advance(outage)
+			l.report(connected("p1", 2))
+			if test.ends {
+				l.report(disconnected("p1", 2))
+				l.do(&fsmpb.Command{Op: &fsmpb.Command_DeleteProxy{DeleteProxy: deleteProxy}})
+			}
+			l.advance(24 * time.Hour)
+			l.putFleet("default", "edge", "ann")
+			d.digested(l)
+
+			query := wire.ReportQuery{Since: midnight, Until: midnight.AddDate(0, 0, 1), Interval: "day"}
+			days := everything(t, query, l.startReader(dsn).Availability)
+			if len(days) != 1 {
+				t.Fatalf("want one day: %+v", days)
+			}
+			day := days[0]
+			down := day.Disconnected * day.To.Sub(day.From).Seconds()
+			if math.Abs(down-outage.Seconds()) > 0.1 {
+				t.Errorf("the proxy was down for %v, but %+v means %.1f s", outage, day, down)
+			}
+		})
 	}
 }
 

@@ -180,7 +180,6 @@ func dropBelow(spans []span, first uint64) {
 type querier interface {
 	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
 	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
-	SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults
 }
 
 // readLineage returns the spans that lead to a timeline, as far as a sequence in

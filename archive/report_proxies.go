@@ -17,8 +17,6 @@ import (
 type presence struct {
 	// from and to bound what of the period is counted.
 	from, to time.Time
-	// firstProxy is zero unless a fleet has got its first proxy between from and to.
-	firstProxy time.Time
 	// name of the build or fleet.
 	name                    string
 	connected, disconnected float64
@@ -52,28 +50,6 @@ WITH closed AS (
 SELECT period, name, sum(c)::bigint, sum(d)::bigint FROM (SELECT * FROM closed UNION ALL SELECT * FROM open) both_of
 WHERE $10::timestamp IS NULL OR period < $10 OR period = $10 AND name > $11
 GROUP BY 1, 2 ORDER BY 1 DESC, 2 LIMIT $12`
-
-// firstProxies selects when each fleet got its first proxy, unless it had proxies on the day before the
-// range. The sums give the day, and the events the time.
-const firstProxies = `
-WITH spans AS (
-    SELECT * FROM unnest($1::text[], $2::text[]) AS s (cluster, epoch)
-), days AS (
-    SELECT fleet, day FROM spans JOIN fleet_days USING (cluster, epoch)
-    WHERE tenant = $3 AND day >= $4::date - 1 AND day < $5::date
-    UNION ALL
-    SELECT fleet, (since AT TIME ZONE 'UTC')::date FROM spans JOIN proxy_status USING (cluster, epoch) WHERE tenant = $3
-), first_days AS (
-    SELECT fleet, min(day)::timestamp AT TIME ZONE 'UTC' AS midnight FROM days
-    WHERE $6::text IN ('', fleet) GROUP BY 1 HAVING min(day) >= $4::date AND min(day) < $5::date
-)
-SELECT d.fleet, min(e.at) FROM first_days d CROSS JOIN spans s CROSS JOIN LATERAL (
-    SELECT at FROM fleet_events
-    WHERE cluster = s.cluster AND epoch = s.epoch AND tenant = $3 AND fleet = d.fleet
-      AND at >= d.midnight AND at < d.midnight + interval '24 hours'
-      AND kind IN ('proxy_connected', 'proxy_disconnected', 'proxy_collapsed')
-    ORDER BY seq LIMIT 1
-) e GROUP BY 1`
 
 // Proxies reports how many proxies there were by build, connected and not, over
 // time, newest first.
@@ -110,9 +86,7 @@ func (a *Archive) Availability(ctx context.Context, tenant string, query wire.Re
 		return nil, err
 	}
 	return reportPresence(ctx, a, q, "fleet", func(p presence) wire.ReportedAvailability {
-		out := wire.ReportedAvailability{
-			From: p.from, To: p.to, Fleet: p.name, FirstProxy: p.firstProxy, Connected: p.connected, Disconnected: p.disconnected,
-		}
+		out := wire.ReportedAvailability{From: p.from, To: p.to, Fleet: p.name, Connected: p.connected, Disconnected: p.disconnected}
 		if known := p.connected + p.disconnected; known > 0 {
 			out.Availability = p.connected / known
 		}
@@ -147,6 +121,11 @@ func reportPresence[T any](ctx context.Context, a *Archive, q *reportQuery, by s
 		if q.skipFormerTenant(r.st); dayOf(q.Since).Before(q.Since) { // the sums of a day cannot be divided
 			q.Since = dayOf(q.Since).AddDate(0, 0, 1)
 		}
+		sql, args := q.presence(r, by, out.AsOf, last)
+		rows, err := r.tx.Query(ctx, sql, args...)
+		if err != nil {
+			return err
+		}
 		from, to := q.Since, q.Until
 		if first := r.extents[len(r.extents)-1].first; from.Before(first) {
 			from = first.UTC()
@@ -154,48 +133,21 @@ func reportPresence[T any](ctx context.Context, a *Archive, q *reportQuery, by s
 		if out.AsOf.Before(to) {
 			to = out.AsOf
 		}
-		var batch pgx.Batch
-		starts := map[string]time.Time{}
-		if by == "fleet" {
-			q.queueFirstProxies(&batch, r, starts)
-		}
-		sql, args := q.presence(r, by, out.AsOf, last)
-		batch.Queue(sql, args...).Query(func(rows pgx.Rows) error {
-			var period time.Time
-			var name string
-			var connected, disconnected int64
-			_, err := pgx.ForEachRow(rows, []any{&period, &name, &connected, &disconnected}, func() error {
-				if len(out.Items) == q.Limit {
-					out.Next = encodeCursor(last)
-					return nil
-				}
-				p := average(period, q.Interval, from, to, name, connected, disconnected)
-				if first := starts[name]; first.After(p.from) && first.Before(p.to) {
-					p.firstProxy = first
-				}
-				out.Items = append(out.Items, item(p))
-				last = presenceCursor{new(period), name}
+		var period time.Time
+		var name string
+		var connected, disconnected int64
+		_, err = pgx.ForEachRow(rows, []any{&period, &name, &connected, &disconnected}, func() error {
+			if len(out.Items) == q.Limit {
+				out.Next = encodeCursor(last)
 				return nil
-			})
-			return err
-		})
-		return r.tx.SendBatch(ctx, &batch).Close()
-	})
-	return out, err
-}
-
-// queueFirstProxies queues the query [firstProxies], whose results go into starts by fleet.
-func (q *reportQuery) queueFirstProxies(batch *pgx.Batch, r *reading, starts map[string]time.Time) {
-	clusters, epochs, _, _ := r.spanArrays()
-	batch.Queue(firstProxies, clusters, epochs, q.tenant, q.Since, q.Until, q.Fleet).Query(func(rows pgx.Rows) error {
-		var fleet string
-		var at time.Time
-		_, err := pgx.ForEachRow(rows, []any{&fleet, &at}, func() error {
-			starts[fleet] = at.UTC()
+			}
+			out.Items = append(out.Items, item(average(period, q.Interval, from, to, name, connected, disconnected)))
+			last = presenceCursor{new(period), name}
 			return nil
 		})
 		return err
 	})
+	return out, err
 }
 
 func (q *reportQuery) presence(r *reading, name string, asOf time.Time, last presenceCursor) (string, []any) {

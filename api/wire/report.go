@@ -165,8 +165,6 @@ type ReportedAvailability struct {
 	From  time.Time `json:"from"`
 	To    time.Time `json:"to"`
 	Fleet string    `json:"fleet"`
-	// FirstProxy is set if the fleet had no proxies from From until then.
-	FirstProxy time.Time `json:"first_proxy,omitzero"`
 	// Availability is the share of the proxies' time in which they were connected, from 0 to
 	// 1. Connected and Disconnected are average numbers of proxies.
 	Availability float64 `json:"availability"`

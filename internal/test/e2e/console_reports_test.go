@@ -225,16 +225,21 @@ func TestConsoleReports(t *testing.T) {
 	b.sees("meets 99.9 %", "reports proxies --fleet mesh")
 	wantSameCSV(c, b, "Proxies by build", ",test/20,0.0000002,0\r\n")
 
-	// Two proxies have existed for a quarter of the day, and each was down for 62 s.
-	b.does("report a fleet that starts in the evening", `(() => {
-		const real = fetch, day = new Date(Date.now() - 864e5).toISOString().slice(0, 10), down = 2 * 62 / 86400;
-		const row = {fleet: "edge", from: day + "T00:00:00Z", first_proxy: day + "T18:00:00Z", to: day + "T24:00:00Z",
-			connected: 0.5 - down, disconnected: down};
-		window.fetch = async (url, init) => /reports.availability/.test(url) ? Response.json({items: [row]}) : real(url, init);
-		location.hash = "#/default/reports?fleet=edge&period=30d";
+	// Downtime does not depend on the part of the day in which a fleet had proxies.
+	b.does("report fleets that exist for a part of the day", `(() => {
+		const real = fetch;
+		const day = new Date(Date.now() - 864e5).toISOString().slice(0, 10);
+		const row = (fleet, proxyHours, downSeconds) => ({
+			fleet, from: day + "T00:00:00Z", to: day + "T24:00:00Z",
+			connected: proxyHours / 24 - downSeconds / 86400, disconnected: downSeconds / 86400,
+		});
+		const items = [row("brief", 1, 62), row("evening", 6, 62), row("large", 1000 * 24, 3600)];
+		window.fetch = async (url, init) => /reports.availability/.test(url) ? Response.json({items}) : real(url, init);
+		location.hash = "#/default/reports?period=30d";
 		return "";
 	})()`)
-	b.shows(".figures", " % 1 min down per proxy")
+	b.shows(reportSection("Availability")+" tbody", `^brief 98\.278 % 62 s evening 99\.713 % 62 s large 99\.996 % 1 h$`)
+	b.shows(".figures", "Error budget used 4 % 1 h down in total over all proxies, 24 h allowed")
 
 	b.does("open a bad link", `location.hash = "#/default/reports?period=soon", ""`)
 	b.sees("unknown period")

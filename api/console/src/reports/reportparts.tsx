@@ -110,10 +110,10 @@ export function average(proxies: number): string {
   return proxies.toLocaleString("en", { maximumFractionDigits: 1 });
 }
 
-/** Formats a duration in the largest unit that keeps it readable. */
+/** Formats a duration in the largest unit that keeps it readable. Minutes start at two, so that 62 s is not "1 min". */
 export function duration(ms: number): string {
-  for (const [unit, size] of [["h", 3_600_000], ["min", 60_000], ["s", 1000]] as const) {
-    if (ms >= size) return `${(ms / size).toLocaleString("en", { maximumFractionDigits: 1 })} ${unit}`;
+  for (const [unit, size, least] of [["h", 3_600_000, 1], ["min", 60_000, 2], ["s", 1000, 1]] as const) {
+    if (ms >= least * size) return `${(ms / size).toLocaleString("en", { maximumFractionDigits: 1 })} ${unit}`;
   }
   return ms > 0 && ms < 1 ? "< 1 ms" : `${Math.round(ms)} ms`;
 }

@@ -15,24 +15,20 @@ function dayOf(row: ReportedAvailability | ReportedProxies): string {
   return row.from.slice(0, 10);
 }
 
-/** The share of their time for which proxies were connected, and the milliseconds for which the average proxy existed. */
-interface Uptime { share: number; covered: number }
-
-/** Formats the time for which the average proxy was disconnected. */
-function downtime({ share, covered }: Uptime): string {
-  return duration((1 - share) * covered);
-}
+/**
+ * The share of their time for which proxies were connected. The total time and the downtime are
+ * milliseconds, summed over the proxies. There is no figure per proxy, because the archive stores
+ * only an average number of proxies, which is too low if they existed for only a part of a day.
+ */
+interface Uptime { share: number; time: number; down: number }
 
 /** Weights each row by its proxies' time, as the archive does for a month. The mean of the days would differ. */
 function uptimeOf(rows: ReportedAvailability[]): Uptime | undefined {
   const length = (row: ReportedAvailability) => Date.parse(row.to) - Date.parse(row.from);
-  const proxyTime = (row: ReportedAvailability) => (row.connected + row.disconnected) * length(row);
-  const total = sum(rows, proxyTime);
-  if (total <= 0) return undefined;
-  // Each fleet is averaged over the time since its first proxy.
-  const existed = (row: ReportedAvailability) => Date.parse(row.to) - Date.parse(row.first_proxy ?? row.from);
-  const proxies = sum([...groupBy(rows, (row) => row.fleet).values()], (own) => sum(own, proxyTime) / Math.max(1, sum(own, existed)));
-  return { share: sum(rows, (row) => row.connected * length(row)) / total, covered: total / proxies };
+  const up = sum(rows, (row) => row.connected * length(row));
+  const down = sum(rows, (row) => row.disconnected * length(row));
+  const time = up + down;
+  return time > 0 ? { share: up / time, time, down } : undefined;
 }
 
 /** Returns the uptime of each day or fleet that had proxies. */
@@ -97,7 +93,7 @@ function AvailabilityFigures({ total, byDay }: { total: Uptime; byDay: [string, 
       <div>
         <dt>Error budget used</dt>
         <dd>{Math.round(100 * (1 - total.share) / (1 - target)).toLocaleString("en")} %</dd>
-        <dd class="hint">{downtime(total)} down per proxy, {downtime({ ...total, share: target })} allowed</dd>
+        <dd class="hint">{duration(total.down)} down in total over all proxies, {duration((1 - target) * total.time)} allowed</dd>
       </div>
       <div>
         <dt>Days below 99.9 %</dt>
@@ -123,7 +119,7 @@ function AvailabilityChart({ period, byDay }: { period: Period; byDay: Map<strin
     const day = days[bar]!;
     const uptime = byDay.get(day);
     if (!uptime) return `${shortDay(day)}: no proxies`;
-    return `${shortDay(day)}: ${percent(uptime.share)}, ${downtime(uptime)} down per proxy`;
+    return `${shortDay(day)}: ${percent(uptime.share)}, ${duration(uptime.down)} down in total over all proxies`;
   };
   return (
     <BarChart
@@ -147,11 +143,11 @@ function FleetAvailability({ tenant, byFleet }: { tenant: string; byFleet: [stri
 }
 
 function UptimeHead() {
-  return <><th class="number">Availability</th><th class="number">Down per proxy</th></>;
+  return <><th class="number">Availability</th><th class="number">Total proxy downtime</th></>;
 }
 
 function UptimeCells({ uptime }: { uptime: Uptime }) {
-  return <><td class="number"><Share share={uptime.share} /></td><td class="number">{uptime.share < 1 ? downtime(uptime) : "none"}</td></>;
+  return <><td class="number"><Share share={uptime.share} /></td><td class="number">{uptime.share < 1 ? duration(uptime.down) : "none"}</td></>;
 }
 
 /** The number of builds that get a colour of their own. */
