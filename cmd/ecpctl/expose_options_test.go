@@ -15,7 +15,7 @@ func TestExposeOptions(t *testing.T) {
 	t.Parallel()
 	x := newExposeTest(t)
 	const create = "expose a.test 10.0.0.5:80 --accept-terms --basic-auth-user ann --allow 10.0.0.0/8 --rate-limit 5/s --forward-auth http://auth:4180/check"
-	x.leavesAlone(create + " --dry-run").exits(cli.ExitDone).prints("would be stored", "users would be added: ann").omits("password for")
+	x.leavesAlone(create+" --dry-run").exits(cli.ExitDone).prints("would be stored", "users would be added: ann").omits("password for")
 	password := decode[wire.SiteChanged](x.run(create + " -o json")).Passwords["ann"]
 	if len(password) < 20 {
 		t.Fatalf("the password is %q", password)

@@ -115,7 +115,11 @@ func TestLimitedSetReadsNoOtherSite(t *testing.T) {
 		return f.stored[id]
 	}
 	for _, only := range []Only{
-		{"x.a.test"}, {"x.a.test", "*.a.test", "x.a.test"}, {"*.b.test"}, {long}, {":8080"},
+		{"x.a.test"},
+		{"x.a.test", "*.a.test", "x.a.test"},
+		{"*.b.test"},
+		{long},
+		{":8080"},
 		{"a.test", "own.a.test", "wildcard.a.test", "missing.test"},
 	} {
 		want := slices.DeleteFunc(Hosts(maps.Keys(f.stored), f.lookup), func(host string) bool { return !only.covers(host) })
