@@ -56,6 +56,7 @@ func (p *editedSite) keepDialogOpen() {
 	p.paste("[name=maintenance]", "Back soon")
 	p.drag(besideX, besideY, besideX, besideY)
 	p.declines("history.back()")
+	p.declines(`document.querySelector("dialog[open]").dispatchEvent(new Event("cancel", {cancelable: true}))`)
 	p.declines(`const link = document.querySelector("dialog form").appendChild(document.createElement("a"));
 		link.href = "#/default/services";
 		link.click()`)

@@ -80,6 +80,7 @@ func (p *editedSite) leaveSlowApply() {
 	p.sees("was not confirmed", "it was refused")
 	p.press("Dismiss")
 	p.does("return to the form", `history.back() ?? ""`)
+	p.sees("Edit " + shopHost)
 
 	p.intercept("hold the response to Apply", `async (url, init) => {
 		const response = await real(url, init);

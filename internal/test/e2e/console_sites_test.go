@@ -189,7 +189,7 @@ func (p *sitesPage) findIncidents() {
 		window.fetch = async (url, init) => (url.includes("reports/metrics") ? Response.json({items}) : real(url, init));
 		return "";
 	})()`)
-	p.press("store.example.com")
+	p.openRow("store.example.com")
 	p.sees("GET /checkout", "payments:80", "Show the last hour")
 	p.shows("figcaption", "last 5 minutes$")
 	p.does("open the last hour", `([...document.querySelectorAll("summary")].find((e) => e.innerText.includes("hour")).click(), "")`)
@@ -249,6 +249,16 @@ func (p *sitesPage) findRequest() {
 	p.sees("No matching requests")
 }
 
+// openRow opens a site from the list. A note above it may have a link with the same text to another page.
+func (p *sitesPage) openRow(host string) {
+	p.t.Helper()
+	p.does("open "+host, fmt.Sprintf(`(() => {
+		const found = [...document.querySelectorAll(".sites tbody a")].find((e) => e.innerText.trim() === %q);
+		found?.click();
+		return found ? "" : "not in " + document.body.innerText;
+	})()`, host))
+}
+
 func (p *sitesPage) edit(backend string) {
 	p.press("Sites")
 	p.press("Add site")
@@ -269,7 +279,7 @@ func (p *sitesPage) edit(backend string) {
 		return "";
 	})()`)
 	p.press("Sites")
-	p.press("shop.example.com")
+	p.openRow("shop.example.com")
 	p.press("Edit site")
 	other := launch.Loopback(startUpstream(p.t, "other"))
 	p.paste("[name=targets]", other)

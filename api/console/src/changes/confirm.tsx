@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { get, path, query, send } from "../client/api";
 import { Draining } from "../components/diff";
-import { showFindings } from "../components/findings";
+import { showFindings } from "../components/written";
 import { revisionOrigins } from "./origins";
 import { awaitsApproval } from "./outcome";
 import { comparisonUrl, readComparison } from "./reads";

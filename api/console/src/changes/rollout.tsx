@@ -4,7 +4,7 @@ import { useRef, useState } from "preact/hooks";
 import { mayChange, path, send } from "../client/api";
 import { type Action, Approval, Confirmation, placeOf, revisions } from "./confirm";
 import { awaitsApproval } from "./outcome";
-import { showFindings } from "../components/findings";
+import { showFindings } from "../components/written";
 import { useData } from "../client/live";
 import { link } from "../client/route";
 import { Ago, Badge, Button, Command, count, Trouble, word } from "../components/parts";

@@ -1,7 +1,7 @@
 // The life of every reviewed write: its preview, the override of a refusal, and the write itself.
-import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useEffect, useMemo, useState } from "preact/hooks";
 import { isTransient, Problem, send } from "../client/api";
-import { showFailure, showFindings } from "../components/findings";
+import { showFailure, showFindings, useIsOpen } from "../components/written";
 import type { FieldError } from "../wire";
 import { probeRefusals, refusals } from "./reasons";
 
@@ -122,13 +122,7 @@ export function useWrite<T, Result extends { notices?: FieldError[] }>(
   const edit = useEpoch(request);
   const [busy, setBusy] = useState(false);
   const [failed, setFailed] = useState<{ edit: symbol; key: symbol; error: unknown }>();
-  const isOpen = useRef(true);
-  useLayoutEffect(
-    () => () => {
-      isOpen.current = false;
-    },
-    [],
-  );
+  const isOpen = useIsOpen();
 
   async function attempt(probe: string) {
     if (busy || !preview) return;
@@ -139,7 +133,7 @@ export function useWrite<T, Result extends { notices?: FieldError[] }>(
       showFindings(result, isOpen.current ? undefined : missed?.(result));
       if (isOpen.current) done(result);
     } catch (error) {
-      if (!isOpen.current) showFailure(error);
+      if (!isOpen.current) showFailure(error instanceof Problem && error.unconfirmed ? describe(error) : error);
       setFailed({ edit, key, error });
       if (!isProbeRefusal(error)) previewed.refresh(); // somebody else may have changed the fleet
     } finally {

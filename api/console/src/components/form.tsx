@@ -2,6 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { parameters, setParameter } from "../client/route";
+import { showFailure, useIsOpen } from "./written";
 
 /** The attributes that connect a control to its label, hint and errors. */
 export interface Control { id: string; "aria-describedby": string; "aria-invalid": boolean }
@@ -55,11 +56,13 @@ export function useDraft<T extends Record<string, string>>(initial: T) {
 /** Runs work when a form is submitted, once at a time, and keeps its error. */
 export function useSubmit(work: () => Promise<unknown>) {
   const [{ busy, error }, setState] = useState<{ busy: boolean; error?: unknown }>({ busy: false });
+  const isOpen = useIsOpen();
+  const fail = (error: unknown) => (isOpen.current ? setState({ busy: false, error }) : showFailure(error));
   const onSubmit = (e: Event) => {
     e.preventDefault();
     if (busy) return;
     setState({ busy: true });
-    work().then(() => setState({ busy: false }), (error) => setState({ busy: false, error }));
+    work().then(() => setState({ busy: false }), fail);
   };
   return { busy, error, onSubmit };
 }

@@ -4,7 +4,8 @@ import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect, useId, useRef, useState } from "preact/hooks";
 import { Problem } from "../client/api";
-import { useUnsaved } from "../client/unsaved";
+import { mayLeave, useUnsaved } from "../client/unsaved";
+import { showFailure, useIsOpen } from "./written";
 import { Badge } from "./badge";
 import { formatDate, formatDateTime } from "./time";
 
@@ -71,10 +72,18 @@ export function Button({ work, children, kind = "", disabled }: {
 }) {
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState<unknown>();
+  const isOpen = useIsOpen();
   const press = async () => {
     setBusy(true);
     setError(undefined);
-    try { await work(); } catch (e) { setError(e); } finally { setBusy(false); }
+    try {
+      await work();
+    } catch (e) {
+      if (isOpen.current) setError(e);
+      else showFailure(e);
+    } finally {
+      setBusy(false);
+    }
   };
   return (
     <>
@@ -84,7 +93,7 @@ export function Button({ work, children, kind = "", disabled }: {
   );
 }
 
-/** A side panel. As a modal dialog, it closes on Escape and then returns the focus. A click beside it or on a link closes it only until it has input. */
+/** A side panel. As a modal dialog, it closes on Escape and then returns the focus. Once it has input, Escape asks first, and a click beside it does nothing. */
 export function Panel({ title, dismiss = "Close", close, children }: {
   title: ComponentChildren; dismiss?: string; close: () => void; children: ComponentChildren;
 }) {
@@ -112,7 +121,11 @@ export function Panel({ title, dismiss = "Close", close, children }: {
     const isLink = !!(e.target as Element).closest("a");
     if (!hasInput && (isBeside || isLink)) hide();
   };
-  const onCancel = (e: Event) => { if (e.target === dialog.current) hide(); }; // that of a file picker bubbles
+  const onCancel = (e: Event) => {
+    if (e.target !== dialog.current) return; // that of a file picker bubbles
+    if (hasInput && !mayLeave()) e.preventDefault();
+    else hide();
+  };
   return (
     <dialog ref={dialog} class="panel" aria-labelledby={titleId} onCancel={onCancel} onClose={hide}
       onPointerDown={onPointerDown} onClick={onClick} onInput={() => setHasInput(true)}>

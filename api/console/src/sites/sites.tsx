@@ -37,7 +37,7 @@ export function Sites({ tenant }: { tenant: string }) {
         <h1>Sites</h1>
         {operator && <div class="actions"><a class="button main" href={link(tenant, "new-site")}>Add site</a></div>}
       </div>
-      {!search && <StatusCard tenant={tenant} failing={failing} sites={backend ? undefined : data?.total} />}
+      {!search && !backend && <StatusCard tenant={tenant} failing={failing} sites={data?.total} />}
       {!isNew && (
         <div class="row filters">
           <SearchField label="Search sites" hint="hostname, request ID, client address" />
