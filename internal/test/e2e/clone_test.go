@@ -49,12 +49,16 @@ func TestRunningClone(t *testing.T) {
 	})
 	production.awaitArchive()
 
+	// The clone's first backup can be from before the fork. Both sides count and delete such a backup,
+	// so wait until the clone has replaced it.
+	clone.awaitBackupRound()
+
 	// The clone's backups must not delay production's, and its retention must spare them.
 	production.stop()
 	production.options[0].Args = []string{"--backup-to", backups, "--backup-every", "24h"}
 	production.start()
 	kept := production.awaitBackupAfter("")
-	clone.awaitBackupAfter(clone.awaitBackupAfter(clone.awaitBackupAfter("")))
+	clone.awaitBackupRound()
 	if _, err := os.Stat(filepath.Join(backups, kept)); err != nil {
 		t.Errorf("production's last backup is missing: %v", err)
 	}
@@ -83,6 +87,15 @@ func TestRunningClone(t *testing.T) {
 func (c *cluster) bindAdmin(name string) {
 	c.t.Helper()
 	c.ecpctl(0, "", "bindings", "put", name, "--subject", name, "--role", "admin")
+}
+
+// awaitBackupRound waits for a scheduled backup that starts after the call, and for the deletions that
+// follow it. The next one to finish may have started earlier.
+func (c *cluster) awaitBackupRound() {
+	c.t.Helper()
+	last := c.awaitBackupAfter("")
+	next := c.awaitBackupAfter(last)
+	c.awaitBackupAfter(next)
 }
 
 // awaitBackupAfter waits until the last scheduled backup is not the named one, and returns its name.
