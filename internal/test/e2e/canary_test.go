@@ -299,6 +299,10 @@ func (k *canary) searchAll(c *cluster, backup string) {
 	k.t.Helper()
 	file := func(place, path string) {
 		content, err := os.ReadFile(path)
+		// A running node deletes each file of its audit spool once the database has the entries.
+		if place == "the data" && errors.Is(err, fs.ErrNotExist) {
+			return
+		}
 		if err != nil {
 			k.t.Error(err)
 		}
