@@ -233,7 +233,7 @@ func (p *sitesPage) reviewRemoval(fleet string) {
 	p.shows(".approvals", "Revision 8 of fleet edge, .* with 3 earlier revisions")
 	p.press("Review")
 	p.shows(".approval", `It removes rules of blog.example.com.* Revision 8 .* Revision 5 .* close the blog `+
-		`.*no longer served [\d.]+ req/s .*allow list added \(127.0.0.0/8\).* Warning .*seems to contain a credential`)
+		`.*no longer served <?[\d.]+ req/s .*allow list added \(127.0.0.0/8\).* Warning .*seems to contain a credential`)
 	p.accessible()
 	p.picture("console-approval-removal")
 }
