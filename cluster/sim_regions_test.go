@@ -17,6 +17,7 @@ import (
 
 	"github.com/org/envoy-control-plane/cluster/internal/placement"
 	"github.com/org/envoy-control-plane/internal/test/short"
+	"github.com/org/envoy-control-plane/internal/wait"
 )
 
 // simLayout has one word per host: its region, or "-" for none, and then "*" for a preferred
@@ -212,13 +213,14 @@ func regionalFaults() []simFault {
 	}
 }
 
-// flap cuts and restores links in turn, until end is called.
+// flap cuts and restores links in turn, until end is called. The intervals have no jitter, because
+// tests compare them with the evidence that a handover needs.
 func (s *simulation) flap(a, b []string, every time.Duration) (end func()) {
 	return background(context.Background(), func(ctx context.Context) {
 		defer s.cutBetween(a, b, false)
 		for cut := true; ; cut = !cut {
 			s.cutBetween(a, b, cut)
-			if !pause(ctx, every) {
+			if !wait.Sleep(ctx, every) {
 				return
 			}
 		}
