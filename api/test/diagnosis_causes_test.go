@@ -87,6 +87,25 @@ func TestResultsOfTheStateCheck(t *testing.T) {
 	}
 }
 
+func TestNodeWhoseStateDiffersIsUnhealthy(t *testing.T) {
+	t.Parallel()
+	x := newInstallation(t)
+	// Between builds a difference may be harmless, and a rolling upgrade waits for healthy nodes.
+	x.nodes["n1"] = diagnosis.Node{Findings: []diagnosis.Finding{
+		{Code: diagnosis.StateDiffers, Severity: diagnosis.Warning, Cause: "their builds differ"},
+	}}
+	x.nodes["n2"] = diagnosis.Node{Findings: []diagnosis.Finding{
+		{Code: diagnosis.StateDiffers, Cause: "it differs from a majority"},
+	}}
+	nodes := decoded[wire.Cluster](x.get("/api/v1/cluster"), 200).Nodes
+	if !nodes[0].Healthy || nodes[0].Reason != "" {
+		t.Errorf("the node with another build: %+v", nodes[0])
+	}
+	if nodes[1].Healthy || nodes[1].Reason != "its state differs" {
+		t.Errorf("the node with the same build: %+v", nodes[1])
+	}
+}
+
 func TestSiteShowsFailingCertificateOfAlias(t *testing.T) {
 	t.Parallel()
 	x := newInstallation(t)

@@ -39,6 +39,10 @@ func (s *Service) getCluster(c *rest.Call, st *fsm.State) (any, error) {
 		out.Nodes[i] = nodeJSON(n)
 		out.Nodes[i].Problem = rest.Redact(c.Principal, diagnose.NodeProblem(n, details[n.GetId()]))
 		out.Nodes[i].StateAgreedAt = details[n.GetId()].StateAgreedAt.UTC()
+		if n.GetHealthy() && details[n.GetId()].HasDiverged() {
+			out.Nodes[i].Healthy = false
+			out.Nodes[i].Reason = "its state differs"
+		}
 	}
 	out.Archive = wire.ArchiveStatus{LastSeq: st.Seq(), ArchivedSeq: st.ArchivedSeq(), OutboxBytes: st.OutboxBytes()}
 	out.Archive.State, out.Archive.Reason = s.deps.History.ArchiveState(r.GetArchive())

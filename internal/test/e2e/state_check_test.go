@@ -121,6 +121,10 @@ func TestStateDiffers(t *testing.T) {
 				c.awaitDifference(odd)
 			}
 
+			if out := c.ecpctl(0, "", "cluster"); strings.Count(out, "unhealthy: its state differs") != 1 {
+				t.Errorf("ecpctl cluster does not show exactly one node that differs:\n%s", out)
+			}
+
 			if out := c.followStateRunbook(good, odd); !strings.Contains(out, "forgotten") {
 				t.Errorf("the comparison of the backups does not name the lost tenant:\n%s", out)
 			}
