@@ -78,9 +78,6 @@ func (s *Service) routeMap(c *rest.Call, st *fsm.State, rev *fsm.Revision, query
 	if err != nil {
 		return wire.RouteMap{}, err
 	}
-	if list.Truncated {
-		return explain.Map(c.Ctx, fleet, query)
-	}
 	return list.Map(c.Ctx, fleet, query, list.BackendProblems(c.Ctx, fleet))
 }
 
