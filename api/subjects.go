@@ -87,7 +87,7 @@ func (s *Server) newSubjects() *subjects {
 	})
 	x.changes = changes.New(node, changes.Deps{
 		Pipeline: x.pipeline, Fleets: x.fleets, Secrets: x.secrets, Resources: deps.Resources,
-		Translations: translations, Linter: linter, Sealer: deps.Secrets, Archive: deps.Archive,
+		Translations: translations, Sealer: deps.Secrets, Archive: deps.Archive,
 	})
 	x.sites = sites.New(node, sites.Deps{
 		Pipeline: x.pipeline, Changes: x.changes, Secrets: x.secrets, Certificates: x.certificates,

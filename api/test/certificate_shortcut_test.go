@@ -99,14 +99,15 @@ func TestCertificateShortcutAgreesWithExactCheck(t *testing.T) {
 	}
 	losses, skipped := 0, 0
 	for i := range writes {
-		change := certguard.Change{Before: w.ledger.state(), Tenant: "default", Fleet: "edge", Now: time.Now()}
-		change.Secrets = w.write()
-		change.After = w.ledger.state()
-		sites, err := sitesOf(change.After)
+		before := w.ledger.state()
+		secrets := w.write()
+		after := w.ledger.state()
+		change := certificateChange(before, after, secrets)
+		sites, err := sitesOf(after)
 		if err != nil {
 			t.Fatal(err)
 		}
-		oldSites := func() (*explain.SiteList, error) { return sitesOf(change.Before) }
+		oldSites := func() (*explain.SiteList, error) { return sitesOf(before) }
 		loss, err := change.FirstLoss(sites, oldSites, func(string, string) bool { return false })
 		switch harmless := change.IsHarmless(); {
 		case err != nil:
@@ -125,6 +126,13 @@ func TestCertificateShortcutAgreesWithExactCheck(t *testing.T) {
 	}
 }
 
+func certificateChange(before, after *fsm.State, secrets []string) certguard.Change {
+	change := certguard.Change{Before: before, After: after, Tenant: "default", Fleet: "edge", Secrets: secrets, Now: time.Now()}
+	change.From, _ = before.Revision("default", "edge", 0)
+	change.To, _ = after.Revision("default", "edge", 0)
+	return change
+}
+
 func TestEverydayWritesSkipExactCertificateCheck(t *testing.T) {
 	t.Parallel()
 	r := newShop(t, `{"name":"http","port":80,"protocol":"HTTP"}`)
@@ -136,10 +144,10 @@ func TestEverydayWritesSkipExactCertificateCheck(t *testing.T) {
 		r.send(http.MethodPatch, fleetPath+"/sites/"+host, fmt.Sprintf(patch, host)).is(200)
 	}
 	wantHarmless := func(name string, write func(), secrets ...string) {
-		change := certguard.Change{Before: r.ledger.state(), Tenant: "default", Fleet: "edge", Secrets: secrets, Now: time.Now()}
+		before := r.ledger.state()
 		write()
-		change.After = r.ledger.state()
-		if change.After.Index() == change.Before.Index() || !change.IsHarmless() {
+		after := r.ledger.state()
+		if after.Index() == before.Index() || !certificateChange(before, after, secrets).IsHarmless() {
 			t.Errorf("%s has written nothing, or needs the exact check", name)
 		}
 	}

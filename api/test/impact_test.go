@@ -30,12 +30,15 @@ func hasImpact(t *testing.T, c *wire.Changed, total int, first ...string) {
 func TestImpact(t *testing.T) {
 	t.Parallel()
 	var queries atomic.Int32
-	var hung atomic.Bool
+	var hung, isBrief atomic.Bool
 	r := newRig(t, withEnvoy, func(_ *rig, _ *api.Config, d *api.Deps) {
 		answer := siteTraffic(map[string][2]float64{"s59.route.cart": {30, 0}, "s7.route.rest": {5, 5}}, nil)
 		d.Traffic = func(ctx context.Context, q *trafficpb.Query) ([]*trafficpb.Answer, map[string]error) {
 			queries.Add(1)
 			answers, failed := answer(ctx, q)
+			if isBrief.Load() {
+				answers[0].Fleets[0].Seconds = 10
+			}
 			if hung.Load() {
 				failed = map[string]error{"hung": context.DeadlineExceeded}
 			}
@@ -60,6 +63,9 @@ func TestImpact(t *testing.T) {
 	hasImpact(t, new(decoded[wire.Changed](r.post(fleetPath+"/rollback?dry_run=true", `{"to": 1}`), 200)), 121,
 		"s59.test /cart 3 removed: no longer served", "s7.test / 1 removed: no longer served",
 		"plain.test / null added: added on port 10000: backend web")
+	isBrief.Store(true)
+	hasImpact(t, new(decoded[wire.Changed](r.post(changePath+"?dry_run=true", body), 200)), 1, "s0.test /cart null changed: timeout added")
+	isBrief.Store(false)
 	hung.Store(true)
 	hasImpact(t, new(decoded[wire.Changed](r.post(changePath+"?dry_run=true", body), 200)), 1, "s0.test /cart null changed: timeout added")
 }

@@ -85,12 +85,15 @@ func (b *portBackends) take() []string {
 	return requests
 }
 
+func withProbesOf(backends *portBackends) option {
+	return func(_ *rig, _ *api.Config, d *api.Deps) { d.Probes = backends }
+}
+
 // newProbingRig returns a fleet with a connected proxy at 10.9.0.1, and a site from a patch.
 func newProbingRig(t *testing.T, patch string, options ...option) (*rig, *portBackends) {
 	t.Helper()
 	backends := &portBackends{}
-	withProbes := func(_ *rig, _ *api.Config, d *api.Deps) { d.Probes = backends }
-	r := newRig(t, append(options, withEnvoy, withSealer, withDirectory, withProbes)...)
+	r := newRig(t, append(options, withEnvoy, withSealer, withDirectory, withProbesOf(backends))...)
 	r.exposeAfresh(patch)
 	connect(t, r.ledger, "default", "edge", "edge-1", "10.9.0.1:50000", 1)
 	return r, backends

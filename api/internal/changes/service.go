@@ -11,7 +11,6 @@ import (
 	"github.com/org/envoy-control-plane/api/internal/seal"
 	"github.com/org/envoy-control-plane/api/internal/secrets"
 	"github.com/org/envoy-control-plane/api/internal/translation"
-	"github.com/org/envoy-control-plane/internal/envoy/lint"
 )
 
 // Deps are the dependencies of a [Service].
@@ -21,7 +20,6 @@ type Deps struct {
 	Secrets      *secrets.Service
 	Resources    rest.Resources
 	Translations *translation.Cache
-	Linter       *lint.Linter
 	// Sealer is nil without a secrets key.
 	Sealer seal.Sealer
 	// Archive is nil without a database.

@@ -25,12 +25,7 @@ func (s *Service) changeFindings(ctx context.Context, st *fsm.State, ch *pipelin
 		}
 		return warnings, nil
 	}
-	if plan := ch.Plan; plan != nil {
-		warnings, notices = s.deps.Secrets.CertificateFindings(st, ch)
-		warnings, notices = slices.Concat(plan.Warnings, warnings), slices.Concat(plan.Notices, notices)
-		r = &fsmpb.Result{Revision: r.GetRevision(), Changed: r.GetChanged(), Warnings: plan.Relocate(r.GetWarnings())}
-	}
-	return append(warnings, s.deps.Linter.Warnings(ctx, st, ch.Lint, r)...), append(notices, s.deps.Linter.Notices(ctx, st, ch.Lint, r)...)
+	return s.deps.Pipeline.ChangeWarnings(ctx, st, ch, r)
 }
 
 // revertedAccessRules warns of the Ingresses and Gateways whose access annotations a rollback changes or removes.

@@ -3,6 +3,8 @@ package fleets
 import (
 	"strconv"
 
+	"github.com/org/envoy-control-plane/api/internal/pipeline"
+	"github.com/org/envoy-control-plane/api/internal/problem"
 	"github.com/org/envoy-control-plane/api/internal/proxies"
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/wire"
@@ -83,6 +85,10 @@ func (s *Service) diffRevisions(c *rest.Call, st *fsm.State) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	probe := c.Query.Get("probe")
+	if c.Query.Has("probe") && probe != wire.ProbeReport && probe != wire.ProbeOff {
+		return nil, problem.InvalidParameter("probe", "must be report or off, not %.40q", probe)
+	}
 	to, err := s.revisionParam(c, st)
 	if err != nil {
 		return nil, err
@@ -106,8 +112,9 @@ func (s *Service) diffRevisions(c *rest.Call, st *fsm.State) (any, error) {
 			return nil, err
 		}
 	}
-	if withImpact && len(out.Changed) > 0 {
-		if err := s.deps.Pipeline.AddDiffImpact(c, st, from, to, &out); err != nil {
+	review := pipeline.DiffReview{From: from, To: to, Impact: withImpact, Probe: probe == wire.ProbeReport}
+	if (review.Impact || review.Probe) && len(out.Changed) > 0 {
+		if err := s.deps.Pipeline.ReviewDiff(c, st, review, &out); err != nil {
 			return nil, err
 		}
 	}

@@ -93,7 +93,7 @@ func (s *Service) revisionRoutes() []rest.Route {
 		{
 			Method: http.MethodGet, Pattern: rest.FleetPath + "/revisions/{revision}/diff", Operation: "diffRevisions",
 			Role: rest.Viewer, Scope: rest.ScopeFleet,
-			Query: rest.ReadQuery("from", "content", "impact"), Handle: read(s.diffRevisions),
+			Query: rest.ReadQuery("from", "content", "impact", "probe"), Handle: read(s.diffRevisions),
 		},
 		{
 			Method: http.MethodGet, Pattern: rest.FleetPath + "/rollouts", Operation: "listRollouts",

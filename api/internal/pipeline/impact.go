@@ -18,6 +18,9 @@ import (
 // maxImpact is the number of affected rules that a dry run lists, busiest first. The rest are only counted.
 const maxImpact = 100
 
+// minIdleSeconds is how long a rule must have been observed without requests to count as idle.
+const minIdleSeconds = 60
+
 // AddImpact adds the affected rules to a dry run. Whoever may preview a fleet's change may also read its traffic.
 func AddImpact(ctx context.Context, r *review.Review, body *wire.Changed) error {
 	if len(body.Changed) == 0 {
@@ -72,7 +75,7 @@ type requestCount struct {
 
 // rate returns the requests per second, or nil if they are unknown.
 func (c requestCount) rate() *float64 {
-	if c.requests == 0 && (c.partial || c.seconds == 0) {
+	if c.requests == 0 && (c.partial || c.seconds < minIdleSeconds) {
 		return nil
 	}
 	return new(math.Round(1000*c.requests/max(c.seconds, 1)) / 1000)

@@ -8,8 +8,11 @@ import (
 
 	"github.com/org/envoy-control-plane/api/internal/rest"
 	"github.com/org/envoy-control-plane/api/internal/review"
+	"github.com/org/envoy-control-plane/api/internal/translation"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
+	"github.com/org/envoy-control-plane/internal/envoy/lint"
 	"github.com/org/envoy-control-plane/internal/revision/impact"
 	"github.com/org/envoy-control-plane/internal/traffic/journal"
 	"github.com/org/envoy-control-plane/internal/traffic/trafficpb"
@@ -17,39 +20,83 @@ import (
 
 // This file reviews a change that is already stored, for whoever approves it.
 
-const (
-	// minIdleSeconds is how long a rule must have been observed without requests to count as idle.
-	minIdleSeconds = 60
-	// maxCountingTime limits the queries for the requests of all rules. Later rules have unknown traffic.
-	maxCountingTime = 3 * time.Second
-)
+// maxCountingTime limits the queries for the requests of all rules. Later rules have unknown traffic.
+const maxCountingTime = 3 * time.Second
 
-// AddDiffImpact adds the affected rules to the difference between two revisions. from may be nil. Warnings
-// also depend on the present endpoints and secrets, so only the latest revision gets them.
-func (s *Service) AddDiffImpact(c *rest.Call, st *fsm.State, from, to *fsm.Revision, body *wire.Diff) error {
-	r := review.OfStored(s.reviewDeps(c), st, from, to)
-	diff, routes, err := r.Impact(c.Ctx)
+// DiffReview is what a caller wants to know about the difference between two revisions.
+type DiffReview struct {
+	// From may be nil.
+	From, To *fsm.Revision
+	// Impact asks for the affected rules, and for the findings that need no probe. Those depend on the
+	// present endpoints and secrets, so only the latest revision gets them.
+	Impact bool
+	// Probe asks for a probe of the new backends. It may take seconds, so a client can request it separately.
+	Probe bool
+}
+
+// ReviewDiff adds a review to the difference between two revisions. It runs the checks of a write.
+func (s *Service) ReviewDiff(c *rest.Call, st *fsm.State, in DiffReview, body *wire.Diff) error {
+	r := review.OfStored(s.reviewDeps(c), c.HasRole, st, in.From, in.To)
+	if in.Impact {
+		if err := s.addStoredImpact(c.Ctx, r, in, body); err != nil {
+			return err
+		}
+	}
+	var warnings, notices []wire.FieldError
+	if latest, _ := st.Revision(c.Param("tenant"), c.Param("fleet"), 0); in.Impact && latest == in.To {
+		err := r.CheckStored(c.Ctx)
+		if err != nil {
+			return err
+		}
+		if warnings, notices, err = s.storedWarnings(c.Ctx, st, in.From, in.To); err != nil {
+			return err
+		}
+	}
+	if in.Probe {
+		if err := r.ProbeStored(c.Ctx, c.AsOperator().HasRole(c.Param("fleet"))); err != nil {
+			return err
+		}
+	}
+	for _, finding := range r.Findings() {
+		if finding.Code == wire.CodeNoProbe { // it is no fault of the change
+			body.Notices = append(body.Notices, finding)
+		} else {
+			body.Warnings = append(body.Warnings, finding)
+		}
+	}
+	body.Warnings = firstFindings(append(body.Warnings, warnings...))
+	body.Notices = firstFindings(append(body.Notices, notices...))
+	return nil
+}
+
+func (s *Service) addStoredImpact(ctx context.Context, r *review.Review, in DiffReview, body *wire.Diff) error {
+	diff, routes, err := r.Impact(ctx)
 	if err != nil {
 		return err
 	}
-	counts := s.journaledRequests(c.Ctx, from, to, diff.Changes, routes.Truncated)
+	counts := s.journaledRequests(ctx, in.From, in.To, diff.Changes, routes.Truncated)
 	body.Impact = busiestRules(diff, func(old *impact.Route) requestCount { return counts[old] })
 	body.ImpactTotal, body.ImpactTruncated = len(diff.Changes), diff.Truncated
-	if latest, _ := st.Revision(c.Param("tenant"), c.Param("fleet"), 0); latest != to {
-		return nil
-	}
-	findings, err := r.StoredFindings(c.Ctx)
-	if err != nil {
-		return err
-	}
-	documentWarnings, documentNotices, err := s.deps.Translations.StoredFindings(c.Ctx, st, from, to)
-	if err != nil {
-		return err
-	}
-	resourceWarnings, resourceNotices := s.deps.Linter.Stored(c.Ctx, st, from, to)
-	body.Warnings = firstFindings(slices.Concat(findings, documentWarnings, resourceWarnings))
-	body.Notices = firstFindings(slices.Concat(documentNotices, resourceNotices))
 	return nil
+}
+
+// storedWarnings is [Service.ChangeWarnings] for the change set that leads from one revision to the latest.
+func (s *Service) storedWarnings(
+	ctx context.Context, st *fsm.State, from, latest *fsm.Revision,
+) (warnings, notices []wire.FieldError, err error) {
+	ch := &ChangeRequest{Lint: lint.ChangeBetween(st, from, latest)}
+	ch.Request = &translation.Request{Tenant: ch.Lint.Tenant, Fleet: ch.Lint.Fleet, With: &ch.Lint.With}
+	if ch.Plan, err = s.deps.Translations.PlanBetween(ctx, st, ch.Request, from, latest); err != nil {
+		return nil, nil, err
+	}
+	result := &fsmpb.Result{Revision: latest.Info.GetRevision(), Changed: fsm.Diff(from, latest)}
+	warnings, notices = s.ChangeWarnings(ctx, st, ch, result)
+	for _, findings := range [][]wire.FieldError{warnings, notices} {
+		for i := range findings {
+			findings[i].Path = "" // there is no request
+		}
+	}
+	return warnings, append(notices, lint.DrainNotices(from, latest)...), ctx.Err()
 }
 
 func firstFindings(all []wire.FieldError) []wire.FieldError {
@@ -62,7 +109,7 @@ func firstFindings(all []wire.FieldError) []wire.FieldError {
 
 // journaledRequests counts the requests of the old rules, on the proxies that have run them. The live
 // statistics would not do: they describe the latest revision's rules, and forget a removed one while most
-// proxies still serve it. partial means that some proxies are known not to report.
+// proxies still serve it. partial means that some statistics are known to be missing.
 func (s *Service) journaledRequests(
 	ctx context.Context, from, to *fsm.Revision, changes []impact.Change, partial bool,
 ) map[*impact.Route]requestCount {
@@ -73,50 +120,45 @@ func (s *Service) journaledRequests(
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxCountingTime)
 	defer cancel()
-	partial = partial || !s.allProxiesRun(ctx, from, to)
-	for some := range slices.Chunk(counted, journal.MaxQuerySpans) {
+	tenant, fleet := to.Info.GetTenant(), to.Info.GetFleet()
+	old, now := from.Info.GetRevision(), to.Info.GetRevision()
+	connected := s.connectedProxies(tenant, fleet)
+	// These spans count the reporting proxies. The requests of one that is held at a third revision are missing.
+	revisions := []*trafficpb.Span{{First: old, Last: old}, {First: now, Last: now}}
+	for some := range slices.Chunk(counted, journal.MaxQuerySpans-len(revisions)) {
 		if ctx.Err() != nil {
 			break
 		}
-		q := journalQuery(to)
+		q := &trafficpb.Query{Tenant: tenant, Fleets: []string{fleet}}
 		for _, change := range some {
-			q.Spans = append(q.Spans, spanOf(change, from.Info.GetRevision(), to.Info.GetRevision()))
+			q.Spans = append(q.Spans, spanOf(change, old, now))
 		}
+		q.Spans = append(q.Spans, revisions...)
 		answers, absent := s.deps.Traffic.Gather(ctx, q)
+		periods, reporting := mergeEvidence(answers, len(some))
 		for i, change := range some {
-			var periods []*trafficpb.Period
-			for _, a := range answers {
-				if evidence := a.GetEvidence(); len(evidence) == len(some) { // a node without requests has none
-					periods = append(periods, evidence[i].GetPeriods()...)
-				}
-			}
-			count := sumPeriods(periods)
-			count.partial = partial || len(absent) > 0 || count.seconds < minIdleSeconds
+			count := sumPeriods(periods[i])
+			count.partial = partial || len(absent) > 0 || reporting < connected
 			counts[change.Old] = count
 		}
 	}
 	return counts
 }
 
-func journalQuery(rev *fsm.Revision) *trafficpb.Query {
-	return &trafficpb.Query{Tenant: rev.Info.GetTenant(), Fleets: []string{rev.Info.GetFleet()}}
-}
-
-// allProxiesRun reports whether each connected proxy reports for one of two revisions. The requests of a
-// proxy that is held at another one are not counted.
-func (s *Service) allProxiesRun(ctx context.Context, from, to *fsm.Revision) bool {
-	q := journalQuery(to)
-	for _, n := range []uint64{from.Info.GetRevision(), to.Info.GetRevision()} {
-		q.Spans = append(q.Spans, &trafficpb.Span{First: n, Last: n})
-	}
-	answers, _ := s.deps.Traffic.Gather(ctx, q) // an absent node's proxies are not counted
-	reporting := 0
+// mergeEvidence returns the periods of a query's first spans, which are for rules, and the number of
+// proxies in the others.
+func mergeEvidence(answers []*trafficpb.Answer, rules int) (periods [][]*trafficpb.Period, proxies int) {
+	periods = make([][]*trafficpb.Period, rules)
 	for _, a := range answers {
-		for _, evidence := range a.GetEvidence() {
-			reporting += int(evidence.GetProxies())
+		for i, evidence := range a.GetEvidence() { // a node without requests has none
+			if i < rules {
+				periods[i] = append(periods[i], evidence.GetPeriods()...)
+			} else {
+				proxies += int(evidence.GetProxies())
+			}
 		}
 	}
-	return reporting >= s.connectedProxies(to.Info.GetTenant(), to.Info.GetFleet())
+	return periods, proxies
 }
 
 // spanOf selects a rule's requests in the old revision, and up to the new one if its names stay the same.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/org/envoy-control-plane/api/internal/certguard"
 	"github.com/org/envoy-control-plane/api/wire"
+	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/envoy/names"
 	"github.com/org/envoy-control-plane/internal/revision/explain"
@@ -26,11 +27,12 @@ func (r *Review) lostCertificates(ctx context.Context) ([]wire.FieldError, error
 		fleets = slices.Insert(fleets, i, r.change.Fleet)
 	}
 	change := certguard.Change{
-		Before: r.change.Before, After: r.after, Tenant: r.change.Tenant, Secrets: r.change.Certificates, Now: time.Now(),
+		Before: r.earlierSecrets(), After: r.after, Tenant: r.change.Tenant, Secrets: r.change.Certificates, Now: time.Now(),
 	}
 	var details []string
 	// Only the caller's fleets can have a loss: Apply refuses a secret that others may use.
 	for _, change.Fleet = range fleets {
+		change.From, change.To = r.revisionsOf(change.Fleet)
 		if change.IsHarmless() {
 			continue
 		}
@@ -46,15 +48,24 @@ func (r *Review) lostCertificates(ctx context.Context) ([]wire.FieldError, error
 	return list(wire.CodeUnusableCertificate, details, "further fleets lose a valid certificate"), nil
 }
 
+// revisionsOf returns any fleet's revisions before and after the change. They may be nil.
+func (r *Review) revisionsOf(fleet string) (from, to *fsm.Revision) {
+	if fleet == r.change.Fleet {
+		return r.from, r.to
+	}
+	from, _ = r.change.Before.Revision(r.change.Tenant, fleet, 0)
+	to, _ = r.after.Revision(r.change.Tenant, fleet, 0)
+	return from, to
+}
+
 func (r *Review) firstLoss(ctx context.Context, change certguard.Change) (*certguard.Loss, error) {
-	from, _ := change.Before.Revision(change.Tenant, change.Fleet, 0)
-	to, _ := change.After.Revision(change.Tenant, change.Fleet, 0)
-	sites, err := explain.Sites(ctx, r.deps.Explained(change.After, change.Fleet, to))
+	sites, err := explain.Sites(ctx, r.deps.Explained(r.after, change.Fleet, change.To))
 	if err != nil {
 		return nil, err
 	}
 	oldSites := sync.OnceValues(func() (*explain.SiteList, error) { // most writes do not need them
-		cached, err := r.deps.Sites.Get(ctx, change.Tenant, change.Fleet, r.deps.Explained(change.Before, change.Fleet, from))
+		before := r.deps.Explained(r.change.Before, change.Fleet, change.From)
+		cached, err := r.deps.Sites.Get(ctx, change.Tenant, change.Fleet, before)
 		if err != nil {
 			return nil, err
 		}

@@ -24,7 +24,7 @@ type header struct{ name, value string }
 // exposedCredentials finds new credentials in headers. Unlike secrets, revisions are not encrypted.
 func (r *Review) exposedCredentials(ctx context.Context) ([]wire.FieldError, error) {
 	var details []string
-	for _, c := range r.changed() {
+	for _, c := range r.changed {
 		if ctx.Err() != nil {
 			break
 		}

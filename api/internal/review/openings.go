@@ -95,7 +95,7 @@ type accessRequest struct {
 func (r *Review) newAccessRequest() *accessRequest {
 	a := &accessRequest{Named: r.change.Named, from: r.from, to: r.to}
 	isChangeSet := r.intent.Kind == Edit && a.Patch == nil && a.Sites == nil
-	for _, c := range r.changed() {
+	for _, c := range r.changed {
 		if isChangeSet && c.GetOp() != fsmpb.Change_REMOVED && !r.to.IsGenerated(c.GetName()) {
 			a.edited = append(a.edited, c)
 		}

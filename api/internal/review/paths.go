@@ -32,7 +32,7 @@ func (r *Review) bypasses(context.Context) ([]wire.FieldError, error) {
 // [wire.FeatureIngressParity], which the fleet lacks. Such a path was a regular expression, and is
 // replaced by another match with the same beginning.
 func (r *Review) convertedPaths(ctx context.Context) ([]wire.FieldError, error) {
-	if r.intent.Kind != Edit || r.intent.Quick || !slices.ContainsFunc(r.changed(), r.isConvertedRoute) {
+	if r.intent.Kind != Edit || r.intent.Quick || !slices.ContainsFunc(r.changed, r.isConvertedRoute) {
 		return nil, nil
 	}
 	if slices.Contains(revert.Inputs(r.from).GetFeatures(), wire.FeatureIngressParity) {

@@ -16,7 +16,7 @@ import (
 func (r *Review) ineffectivePreferences(context.Context) ([]wire.FieldError, error) {
 	var details []string
 	advisor := nearest.NewAdvisor(r.after, r.change.Tenant, r.change.Fleet)
-	for _, change := range r.changed() {
+	for _, change := range r.changed {
 		if change.TypeUrl != fsm.TypeCluster {
 			continue
 		}

@@ -21,7 +21,7 @@ func (r *Review) unrecordedProxies(context.Context) ([]wire.FieldError, error) {
 
 // skippedSteps finds the steps that a rollout omits, because their selectors match no proxy.
 func (r *Review) skippedSteps(context.Context) ([]wire.FieldError, error) {
-	if r.from == r.to || r.to == nil || !slices.ContainsFunc(r.to.Info.GetChanged(), isServed) {
+	if !slices.ContainsFunc(r.changed, isServed) {
 		return nil, nil
 	}
 	rollout, _ := r.after.Rollout(r.change.Tenant, r.change.Fleet, r.to.Info.GetRevision())

@@ -44,7 +44,7 @@ func (r *Review) revertedBefore(context.Context) ([]wire.FieldError, error) {
 	}
 	for _, failed := range r.revertedRollouts() {
 		culprit, kept := r.change.Before.Revision(r.change.Tenant, r.change.Fleet, failed.To)
-		if !kept || !restoresContent(r.to, culprit) || !repeatsMove(r.from, r.to, culprit, failed.Sites.Findings) {
+		if !kept || !r.restoresContent(culprit) || !repeatsMove(r.from, r.to, culprit, failed.Sites.Findings) {
 			continue
 		}
 		detail := fmt.Sprintf("revision %d made the same change, and was reverted at %s: %s",
@@ -56,11 +56,11 @@ func (r *Review) revertedBefore(context.Context) ([]wire.FieldError, error) {
 
 func formatStamp(stamp int64) string { return time.Unix(0, stamp).UTC().Format(time.RFC3339) }
 
-// restoresContent reports whether a revision has given anything the content that it had in an earlier
-// one. It spares most writes the comparisons of repeatsMove.
-func restoresContent(rev, earlier *fsm.Revision) bool {
-	return slices.ContainsFunc(rev.Info.GetChanged(), func(c *fsmpb.Change) bool {
-		now, _ := rev.Resource(c.GetTypeUrl(), c.GetName())
+// restoresContent reports whether the change gives anything the content that it had in an earlier
+// revision. It spares most writes the comparisons of repeatsMove.
+func (r *Review) restoresContent(earlier *fsm.Revision) bool {
+	return slices.ContainsFunc(r.changed, func(c *fsmpb.Change) bool {
+		now, _ := r.to.Resource(c.GetTypeUrl(), c.GetName())
 		then, _ := earlier.Resource(c.GetTypeUrl(), c.GetName())
 		return bytes.Equal(now.GetHash(), then.GetHash())
 	})

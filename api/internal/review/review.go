@@ -1,6 +1,7 @@
 package review
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -52,6 +53,8 @@ type Deps struct {
 type Review struct {
 	deps   Deps
 	intent Intent
+	// isStored marks a review from [OfStored], whose states before and after are both the present one.
+	isStored bool
 	attempt
 
 	// found has the findings of each check that has run, by its position. A check runs only once: if the
@@ -73,6 +76,8 @@ type attempt struct {
 	// after is nil until a check runs. from and to are then the fleet's latest revisions, which may be nil.
 	after    *fsm.State
 	from, to *fsm.Revision
+	// changed is the difference between from and to.
+	changed  []*fsmpb.Change
 	compared *comparison
 	// removes is the result of [Review.mayRemove], or nil.
 	removes *bool
@@ -177,14 +182,22 @@ func (r *Review) Report(ctx context.Context) {
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
 		defer cancel()
 	}
+	_ = r.report(ctx) // a notice must not fail a write
+}
+
+// report runs all remaining checks, even if one fails.
+func (r *Review) report(ctx context.Context) (failure error) {
 	for i, c := range checks {
 		if _, hasRun := r.found[i]; hasRun || c.policy(r) != report {
 			continue
 		}
 		if r.simulate() {
-			r.found[i], _ = c.find(r, ctx) // a notice must not fail a write
+			found, err := c.find(r, ctx)
+			r.found[i] = found
+			failure = cmp.Or(failure, err)
 		}
 	}
+	return failure
 }
 
 // Probe runs the probes whose findings are only notices, and shares the results of all. A dry run waits
@@ -227,6 +240,9 @@ func (r *Review) simulate() bool {
 	}
 	r.from, _ = r.change.Before.Revision(r.change.Tenant, r.change.Fleet, 0)
 	r.to, _ = r.after.Revision(r.change.Tenant, r.change.Fleet, 0)
+	if r.from != r.to {
+		r.changed = r.to.Info.GetChanged()
+	}
 	return true
 }
 
@@ -236,21 +252,13 @@ func (r *Review) fleet() *fsmpb.Fleet {
 	return f
 }
 
-// changed returns the changes of the new revision, or nil if there is none.
-func (r *Review) changed() []*fsmpb.Change {
-	switch {
-	case r.from == r.to:
-		return nil
-	case r.after == r.change.Before: // stored revisions need not be consecutive
-		return fsm.Diff(r.from, r.to)
-	}
-	return r.to.Info.GetChanged()
-}
-
 // users returns the sorted names of the fleets that use some services or secrets after the write.
 func (r *Review) users(kind fsmpb.Reference_Kind, names ...string) (fleets []string) {
 	for _, users := range r.after.FleetsUsing(r.change.Tenant, kind, names) {
 		fleets = append(fleets, users...)
+	}
+	if r.isStored { // an approval delivers nothing to other fleets
+		fleets = slices.DeleteFunc(fleets, func(name string) bool { return name != r.change.Fleet })
 	}
 	slices.Sort(fleets)
 	return slices.Compact(fleets)

@@ -65,7 +65,7 @@ func (r *Review) secretsWithoutKey(concerns func(fleet string) bool) []wire.Fiel
 func (r *Review) secretsWithOtherKeys() map[string]*fsmpb.Secret {
 	changed := map[string]*fsmpb.Secret{}
 	for _, name := range r.change.Secrets {
-		old, _ := r.change.Before.Secret(r.change.Tenant, name)
+		old, _ := r.earlierSecrets().Secret(r.change.Tenant, name)
 		now, _ := r.after.Secret(r.change.Tenant, name)
 		sameKeys := old.GetInfo().GetKind() == kindGeneric && slices.Equal(old.GetInfo().GetKeys(), now.GetInfo().GetKeys())
 		if now.GetInfo().GetKind() == kindGeneric && !sameKeys {

@@ -41,7 +41,7 @@ func (r *Review) unusableSecrets(context.Context) ([]wire.FieldError, error) {
 func (r *Review) secretsOfWrongKind(concerns func(fleet string) bool) []wire.FieldError {
 	changed := map[string]*fsmpb.Secret{}
 	for _, name := range r.change.Secrets {
-		old, _ := r.change.Before.Secret(r.change.Tenant, name)
+		old, _ := r.earlierSecrets().Secret(r.change.Tenant, name)
 		now, _ := r.after.Secret(r.change.Tenant, name)
 		if old == nil && r.from != r.to {
 			continue // nothing that worked is lost, and the rollout tests the secret

@@ -14,7 +14,7 @@ import (
 // Services have no owner: a fleet's operator may write one while no other fleet refers to it.
 func (r *Review) sharedServices(context.Context) ([]wire.FieldError, error) {
 	services := r.addedServices()
-	users := r.change.Before.FleetsUsing(r.change.Tenant, fsmpb.Reference_ENDPOINTS, services)
+	users := r.earlierUsers(services)
 	var details []string
 	for _, service := range services {
 		switch others := users[service]; {
@@ -32,9 +32,31 @@ func (r *Review) sharedServices(context.Context) ([]wire.FieldError, error) {
 	return list(wire.CodeSharedService, details, "the change refers to further services of other fleets"), nil
 }
 
+// earlierUsers returns the fleets that use some services without the change, by service.
+func (r *Review) earlierUsers(services []string) map[string][]string {
+	users := r.change.Before.FleetsUsing(r.change.Tenant, fsmpb.Reference_ENDPOINTS, services)
+	if !r.isStored || len(services) == 0 {
+		return users
+	}
+	wasUsed := map[string]bool{}
+	for cluster := range r.from.Resources(fsm.TypeCluster) {
+		for _, ref := range cluster.GetReferences() {
+			if ref.GetKind() == fsmpb.Reference_ENDPOINTS {
+				wasUsed[ref.GetName()] = true
+			}
+		}
+	}
+	for service, fleets := range users {
+		if !wasUsed[service] {
+			users[service] = slices.DeleteFunc(fleets, func(name string) bool { return name == r.change.Fleet })
+		}
+	}
+	return users
+}
+
 // addedServices returns the sorted services that a changed resource refers to, and did not before.
 func (r *Review) addedServices() (services []string) {
-	for _, change := range r.changed() {
+	for _, change := range r.changed {
 		old, _ := r.from.Resource(change.GetTypeUrl(), change.GetName())
 		now, _ := r.to.Resource(change.GetTypeUrl(), change.GetName())
 		for _, ref := range now.GetReferences() {

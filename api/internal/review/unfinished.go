@@ -99,7 +99,7 @@ func (r *Review) mayFix(rollout *fsmpb.Rollout) bool {
 		return hasFailed
 	}
 	spread, failed := r.revision(rollout.GetFrom()), r.revision(rollout.GetKeptSince())
-	return slices.ContainsFunc(r.changed(), func(c *fsmpb.Change) bool {
+	return slices.ContainsFunc(r.changed, func(c *fsmpb.Change) bool {
 		isDerived := r.to.IsGenerated(c.GetName()) || c.GetTypeUrl() == fsm.TypeTranslationInputs
 		return !isDerived && differsIn(spread, failed, c)
 	})

@@ -5,12 +5,9 @@ import (
 	"crypto/rsa"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
 	"slices"
 
-	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
-	"google.golang.org/protobuf/proto"
-
+	"github.com/org/envoy-control-plane/api/internal/certguard"
 	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
@@ -38,27 +35,9 @@ func (s *Service) CheckCertificate(tenant, name string, plain []byte) (notices, 
 	return []wire.FieldError{{Detail: detail}}, nil
 }
 
-// leafOfSecret returns the first certificate in an encoded Secret, or nil, and the message that has it.
-func leafOfSecret(plain []byte) (*x509.Certificate, *tlsv3.TlsCertificate) {
-	secret := &tlsv3.Secret{}
-	if proto.Unmarshal(plain, secret) != nil {
-		return nil, nil
-	}
-	c := secret.GetTlsCertificate()
-	block, rest := pem.Decode(append([]byte(c.GetCertificateChain().GetInlineString()), c.GetCertificateChain().GetInlineBytes()...))
-	for block != nil && block.Type != "CERTIFICATE" {
-		block, rest = pem.Decode(rest)
-	}
-	if block == nil {
-		return nil, nil
-	}
-	leaf, _ := x509.ParseCertificate(block.Bytes) // nil if it is invalid
-	return leaf, c
-}
-
 // whyRejected returns why Envoy would reject the certificate in an encoded Secret, or "".
 func whyRejected(plain []byte) string {
-	leaf, c := leafOfSecret(plain)
+	leaf, c := certguard.LeafOfSecret(plain)
 	if leaf == nil {
 		return ""
 	}

@@ -30,9 +30,36 @@ func (p *planner) report(ctx context.Context) error {
 	if p.after == nil {
 		return nil
 	}
-	var failures, refusals []gateway.Problem
+	failures, refusals := p.sortProblems()
+	if !p.req.kubernetesSemantics(p.recorded) {
+		introduced, err := p.introduced(ctx, failures)
+		if err != nil {
+			return err
+		}
+		refusals = append(introduced, refusals...)
+	}
+	if len(refusals) > 0 {
+		return p.refuse(refusals)
+	}
+	if err := p.keepValid(failures); err != nil {
+		return err
+	}
+	var drift []*fsmpb.ResourceKey
+	if !p.before.generates(p.base) {
+		drift = p.before.drift(p.base)
+	}
+	if len(drift) > 0 {
+		p.Drift, p.Obsolete = p.before.diff(p.base)
+	}
+	p.addFindings(failures, drift)
+	return nil
+}
+
+// sortProblems adds the translator's warnings and notices to the plan, and returns the problems that may
+// refuse the change.
+func (p *planner) sortProblems() (failures, refusals []gateway.Problem) {
 	for _, x := range p.after.result.Problems {
-		_, listed := p.position[x.Document]
+		listed := p.isListed(x.Document)
 		switch {
 		case x.Severity == gateway.Error:
 			failures = append(failures, x)
@@ -50,19 +77,17 @@ func (p *planner) report(ctx context.Context) error {
 	}
 	// Those in the request come first, in its order.
 	slices.SortStableFunc(failures, func(a, b gateway.Problem) int { return cmp.Compare(p.rank(a.Document), p.rank(b.Document)) })
-	if !p.req.kubernetesSemantics(p.recorded) {
-		introduced, err := p.introduced(ctx, failures)
-		if err != nil {
-			return err
-		}
-		refusals = append(introduced, refusals...)
-	}
-	if len(refusals) > 0 {
-		return p.refuse(refusals)
-	}
-	if err := p.keepValid(failures); err != nil {
-		return err
-	}
+	return failures, refusals
+}
+
+// isListed reports whether the change has a document, even an unchanged one.
+func (p *planner) isListed(id string) bool {
+	_, isInRequest := p.position[id]
+	return isInRequest || p.changed[id]
+}
+
+// addFindings completes the plan's warnings and notices. failures are the errors that remain in the fleet.
+func (p *planner) addFindings(failures []gateway.Problem, drift []*fsmpb.ResourceKey) {
 	var unresolved []wire.FieldError
 	for _, x := range failures {
 		unresolved = append(unresolved, p.finding(x))
@@ -74,20 +99,12 @@ func (p *planner) report(ctx context.Context) error {
 		}
 	}
 	p.Notices = append(p.olderEnvoyNotices(), p.Notices...)
-	var drift []*fsmpb.ResourceKey
-	if !p.before.generates(p.base) {
-		drift = p.before.drift(p.base)
-	}
-	if len(drift) > 0 {
-		p.Drift, p.Obsolete = p.before.diff(p.base)
-	}
 	p.Warnings = truncate(slices.Concat(lost, p.connectWarning(drift), p.parityWarnings(), p.Warnings, p.missingEndpoints()))
 	p.Notices = append(p.driftNotice(drift), truncate(append(unresolved, p.Notices...))...)
 	if p.after.oversized() {
 		p.Notices = append(p.Notices, wire.FieldError{Detail: "since an upgrade, the fleet's documents generate configuration above " +
 			"the limit, and a later version may refuse changes to them; use fewer hostnames, listeners or matches, or split the fleet"})
 	}
-	return nil
 }
 
 // olderEnvoyNotices returns one notice for each setting of the changed documents that a connected proxy lacks.
@@ -268,7 +285,7 @@ func (p *planner) missingEndpoints() (out []wire.FieldError) {
 	used := p.after.result.Endpoints
 	var missing []string
 	for service, l := range used {
-		if _, listed := p.position[l.Document]; !listed {
+		if !p.isListed(l.Document) {
 			continue
 		}
 		if _, ok := p.st.Endpoints(p.req.Tenant, service); !ok && !slices.Contains(p.req.With.Endpoints, service) {

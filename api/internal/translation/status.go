@@ -49,18 +49,10 @@ func (c *Cache) Statuses(ctx context.Context, st *fsm.State, rev *fsm.Revision) 
 		return Statuses{}, err
 	}
 	key := fleetKey{rev.Info.GetTenant(), rev.Info.GetFleet()}
-	lost := s.lostSecrets(&environment{st: st, tenant: key.tenant, fleet: key.name})
-	if latest, _ := st.Revision(key.tenant, key.name, 0); latest != rev || len(lost.names()) == 0 {
+	if latest, _ := st.Revision(key.tenant, key.name, 0); latest != rev {
 		return Statuses{s.result}, nil
 	}
-	f, err := c.open(ctx, key)
-	if err != nil {
-		return Statuses{}, err
-	}
-	defer c.close(key, f)
-	in := gateway.Replay(documentsOf(s.entries), s.result.Inputs)
-	in.Environment = withSecrets{in.Environment, lost.unusable()}
-	result, err := f.translate(ctx, &f.translator, in)
+	result, err := c.replay(ctx, st, key, s, nil)
 	return Statuses{result}, err
 }
 

@@ -1,47 +1,60 @@
 package translation
 
 import (
-	"bytes"
 	"context"
-	"fmt"
-	"maps"
-	"slices"
 
-	"github.com/org/envoy-control-plane/api/wire"
 	"github.com/org/envoy-control-plane/fsm"
+	"github.com/org/envoy-control-plane/fsm/fsmpb"
 	"github.com/org/envoy-control-plane/internal/gateway"
 )
 
-// StoredFindings returns the warnings and notices about the documents that one stored revision adds to
-// another, or changes. from may be nil.
-func (c *Cache) StoredFindings(ctx context.Context, st *fsm.State, from, to *fsm.Revision) (warnings, notices []wire.FieldError, err error) {
-	statuses, err := c.Statuses(ctx, st, to)
-	if err != nil || statuses.result == nil {
-		return nil, nil, err
+// PlanBetween returns the findings about the documents in which a fleet's latest revision differs from
+// another one, as a plan without resources. from may be nil. The result is nil if no documents can be checked.
+// req has only the fleet, so each finding names its document.
+func (c *Cache) PlanBetween(ctx context.Context, st *fsm.State, req *Request, from, latest *fsm.Revision) (_ *Plan, err error) {
+	if !latest.HasDocuments() {
+		return nil, nil
 	}
-	isChanged := func(id string) bool {
-		old, _ := from.Resource(fsm.TypeDocument, id)
-		now, _ := to.Resource(fsm.TypeDocument, id)
-		return !bytes.Equal(old.GetHash(), now.GetHash())
-	}
-	var p Plan // without a request, each finding names its document
-	for _, x := range statuses.result.Problems {
-		if !isChanged(x.Document) && x.Converse != nil {
-			x.Location, x.Detail = x.Converse.Location, x.Converse.Detail
-		}
-		switch {
-		case !isChanged(x.Document):
-		case x.Severity == gateway.Warning:
-			warnings = append(warnings, p.finding(x))
-		default:
-			notices = append(notices, p.finding(x))
+	p := &planner{req: req, st: st, changed: map[string]bool{}}
+	for _, change := range fsm.Diff(from, latest) {
+		if change.GetTypeUrl() == fsm.TypeDocument && change.GetOp() != fsmpb.Change_REMOVED {
+			p.changed[change.GetName()] = true
 		}
 	}
-	tenant, used := to.Info.GetTenant(), statuses.result.Endpoints
-	for _, service := range slices.Sorted(maps.Keys(used)) {
-		if _, ok := st.Endpoints(tenant, service); !ok && isChanged(used[service].Document) {
-			warnings = append(warnings, p.at(used[service], fmt.Sprintf("service %q has no endpoints in tenant %q", service, tenant)))
+	stored, err := c.snapshot(ctx, st, latest)
+	if err != nil || stored.result == nil {
+		return nil, err
+	}
+	if from.HasDocuments() {
+		if p.before, err = c.snapshot(ctx, st, from); err != nil {
+			return nil, err
 		}
 	}
-	return warnings, notices, nil
+	// The cached result lacks the checks that run only for written documents.
+	result, err := c.replay(ctx, st, fleetKey{req.Tenant, req.Fleet}, stored, p.changed)
+	if err != nil {
+		return nil, err
+	}
+	p.after = &snapshot{entries: stored.entries, inputs: stored.inputs, result: result}
+	failures, refusals := p.sortProblems()
+	p.addFindings(append(refusals, failures...), nil)
+	return &p.Plan, nil
+}
+
+// replay translates the snapshot of a fleet's latest revision again, without the secrets that are gone.
+// written is [gateway.Input.Written].
+func (c *Cache) replay(ctx context.Context, st *fsm.State, key fleetKey, s *snapshot, written map[string]bool) (*gateway.Result, error) {
+	lost := s.lostSecrets(&environment{st: st, tenant: key.tenant, fleet: key.name})
+	if len(lost.names())+len(written) == 0 {
+		return s.result, nil
+	}
+	f, err := c.open(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	defer c.close(key, f)
+	in := gateway.Replay(documentsOf(s.entries), s.result.Inputs)
+	in.Environment = withSecrets{in.Environment, lost.unusable()}
+	in.Written = written
+	return f.translate(ctx, &f.translator, in)
 }

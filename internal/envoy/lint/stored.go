@@ -1,7 +1,7 @@
 package lint
 
 import (
-	"context"
+	"bytes"
 	"fmt"
 	"slices"
 
@@ -10,30 +10,29 @@ import (
 	"github.com/org/envoy-control-plane/fsm/fsmpb"
 )
 
-// Stored returns the warnings and notices about the raw resources in which two stored revisions differ,
-// and a notice for each listener that drains. from may be nil.
-func (l *Linter) Stored(ctx context.Context, st *fsm.State, from, to *fsm.Revision) (warnings, notices []wire.FieldError) {
-	c := &Change{Tenant: to.Info.GetTenant(), Fleet: to.Info.GetFleet()}
-	r := &fsmpb.Result{Revision: to.Info.GetRevision(), Changed: fsm.Diff(from, to)}
-	for _, change := range r.GetChanged() {
-		old, existed := from.Resource(change.GetTypeUrl(), change.GetName())
+// ChangeBetween describes the difference between two stored revisions as a change set. Its warnings replace
+// those that Apply has returned to the author. from may be nil.
+func ChangeBetween(st *fsm.State, from, to *fsm.Revision) *Change {
+	c := &Change{Tenant: to.Info.GetTenant(), Fleet: to.Info.GetFleet(), Warnings: brokenReferences(st, from, to)}
+	for _, change := range fsm.Diff(from, to) {
 		now, exists := to.Resource(change.GetTypeUrl(), change.GetName())
 		if exists && fsm.IsServed(change.GetTypeUrl()) && !to.IsGenerated(change.GetName()) {
 			c.Upsert = append(c.Upsert, now)
 		}
-		if existed && change.GetTypeUrl() == fsm.TypeListener && Drains(old, now) {
-			detail := fmt.Sprintf("connections on listener %q will be drained", change.GetName())
+	}
+	return c
+}
+
+// DrainNotices returns a notice for each listener that drains between two revisions. from may be nil.
+func DrainNotices(from, to *fsm.Revision) (notices []wire.FieldError) {
+	for old := range from.Resources(fsm.TypeListener) {
+		now, _ := to.Resource(fsm.TypeListener, old.GetName())
+		if !bytes.Equal(old.GetHash(), now.GetHash()) && Drains(old, now) {
+			detail := fmt.Sprintf("connections on listener %q will be drained", old.GetName())
 			notices = append(notices, wire.FieldError{Detail: detail})
 		}
 	}
-	warnings = append(brokenReferences(st, from, to), l.Warnings(ctx, st, c, r)...)
-	notices = append(notices, l.Notices(ctx, st, c, r)...)
-	for _, findings := range [][]wire.FieldError{warnings, notices} {
-		for i := range findings {
-			findings[i].Path = "" // there is no request
-		}
-	}
-	return warnings, notices
+	return notices
 }
 
 // brokenReferences warns about the raw resources that need something which is missing, unless they already

@@ -18,9 +18,14 @@ const PlaceholderPrefix = "waits for "
 // clockSkew is how far the clock of a certificate's issuer may be ahead.
 const clockSkew = 5 * time.Minute
 
+// SecretSource looks up secrets, as [fsm.State] does.
+type SecretSource interface {
+	Secret(tenant, name string) (*fsmpb.Secret, bool)
+}
+
 // CertificateProblem returns why clients cannot use the site's certificate, or "" if they can or the
 // site has none. pending means that the certificate has not been stored or issued yet.
-func (s *Site) CertificateProblem(st *fsm.State, tenant, fleet string, now time.Time) (problem string, pending bool) {
+func (s *Site) CertificateProblem(st SecretSource, tenant, fleet string, now time.Time) (problem string, pending bool) {
 	best := 0
 	for _, name := range s.Secrets {
 		secret, ok := st.Secret(tenant, name)
