@@ -53,6 +53,27 @@ func TestConsoleAdministration(t *testing.T) {
 	b.press("Create join token")
 	b.paste("[name=fleet]", "edge")
 	b.accessible()
+	b.loseResponses()
+	b.press("Create")
+	b.sees("The token edge may have been created, but cannot be shown", "This revokes the active token edge")
+	b.picture("console-token-lost")
+	b.endLoss()
+	b.intercept("hold the token", `async (url, init) => {
+		const response = await real(url, init);
+		if (!isWrite(url, init)) return response;
+		restore();
+		await new Promise((resolve) => { window.release = resolve; });
+		return response;
+	}`)
+	b.press("Create")
+	b.does("send the write", `window.release ? "" : "not yet"`)
+	b.press("Close")
+	b.lacks("Create a join token")
+	b.does("release the response", `release() ?? ""`)
+	b.sees("The token edge was created, but cannot be shown")
+	b.press("Dismiss")
+	b.press("Create join token")
+	b.paste("[name=fleet]", "edge")
 	b.press("Create")
 	b.sees("shown only once")
 	b.picture("console-token")

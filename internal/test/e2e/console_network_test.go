@@ -9,10 +9,29 @@ func (b *browser) intercept(what, handler string) {
 	b.t.Helper()
 	b.does(what, fmt.Sprintf(`(() => {
 		const real = fetch, restore = () => { window.fetch = real; };
-		const isWrite = (url, init) => init.method === "PATCH" && !url.includes("dry_run");
+		const isWrite = (url, init) => /^(PATCH|PUT)$/.test(init.method) && !url.includes("dry_run");
 		window.fetch = (url, init) => (%s)(url, init);
 		return "";
 	})()`, handler))
+}
+
+// loseResponses lets writes reach the node, but loses their responses until endLoss.
+func (b *browser) loseResponses() {
+	b.t.Helper()
+	b.intercept("lose every response to a write", `async (url, init) => {
+		const response = await real(url, init);
+		if (!isWrite(url, init)) return response;
+		// The next timer is the pause before the next attempt.
+		const { setTimeout: slow } = window;
+		window.setTimeout = (f, ms) => { window.setTimeout = slow; return slow(f, ms === 1000 ? 0 : ms); };
+		window.endLoss = restore;
+		throw new TypeError("the connection was reset");
+	}`)
+}
+
+func (b *browser) endLoss() {
+	b.t.Helper()
+	b.does("end the loss", `endLoss() ?? ""`)
 }
 
 // failSiteRead fails the next read of a site.
@@ -45,20 +64,12 @@ func (p *editedSite) loseAllResponses() {
 	p.press("Apply")
 	p.shows(".apply .trouble", "^(?!Nothing).*preview was out of date.*a certificate was ordered")
 
-	p.intercept("lose every response to Apply", `async (url, init) => {
-		const response = await real(url, init);
-		if (!isWrite(url, init)) return response;
-		// The next timer is the pause before the next attempt.
-		const { setTimeout: slow } = window;
-		window.setTimeout = (f, ms) => { window.setTimeout = slow; return slow(f, ms === 1000 ? 0 : ms); };
-		window.endLoss = restore;
-		throw new TypeError("the connection was reset");
-	}`)
+	p.loseResponses()
 	p.press("Apply")
 	p.sees("may or may not have been saved", "possibly by your own Apply")
 	p.lacks("Somebody else")
 	p.picture("console-unconfirmed")
-	p.does("end the loss", `endLoss() ?? ""`)
+	p.endLoss()
 	p.press("Use the stored version")
 	p.hasValue("[name=idle_timeout]", "^3h$")
 }

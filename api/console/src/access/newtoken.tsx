@@ -1,9 +1,34 @@
-// Shows a token that was just created. Its value is only ever in a component's state and in the text of
+// Creates a token and shows it. Its value is only ever in a component's state and in the text of
 // one element: never in storage, an address or a form field, which browsers save with the history.
 import { Copy } from "lucide-preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { Problem, send } from "../client/api";
 import { useUnsaved } from "../client/unsaved";
+import { showFindings, useIsOpen } from "../components/written";
 import type { TokenMade } from "../wire";
+
+const remedy = "Create it again with the same name, which revokes the lost one, or revoke it in the list.";
+
+/**
+ * Returns the function that creates an access token or a join token, for the component that shows it. Only the
+ * response has the value. A repeated request replaces the token, so it is lost only if no attempt gets a response.
+ */
+export function useTokenCreation<Made>() {
+  const isOpen = useIsOpen();
+  return async (name: string, url: string, body: object): Promise<Made> => {
+    try {
+      const made = await send<Made>("PUT", url, body);
+      const missed = `The token ${name} was created, but cannot be shown, because its form was closed. ${remedy}`;
+      if (!isOpen.current) showFindings({}, missed);
+      return made;
+    } catch (error) {
+      if (!(error instanceof Problem && error.unconfirmed)) throw error;
+      throw new Error(
+        `The token ${name} may have been created, but cannot be shown. ${remedy} Cause: ${error.message}`,
+      );
+    }
+  };
+}
 
 export function NewToken({ made, close }: { made: TokenMade; close: () => void }) {
   const heading = useRef<HTMLHeadingElement>(null);

@@ -8,7 +8,7 @@ import { Rows } from "../components/rows";
 import type { Grant, Token, TokenMade, Whoami } from "../wire";
 import { describeGrant, isOwnToken, readTokens } from "./grant";
 import { GrantForm, type NameInUse, otherTenantsName } from "./grantform";
-import { NewToken } from "./newtoken";
+import { NewToken, useTokenCreation } from "./newtoken";
 import {
   AccessSection,
   following,
@@ -28,8 +28,10 @@ export function Tokens({ tenant, user }: { tenant: string; user: Whoami }) {
   const [created, setCreated] = useState<TokenMade>();
   const [revoking, setRevoking] = useState<Token>();
   const [outcome, setOutcome] = useState<{ text: string }>();
+  const createToken = useTokenCreation<TokenMade>();
 
-  function show(token: TokenMade) {
+  async function put(name: string, body: object) {
+    const token = await createToken(name, path("tokens", name), body);
     setCreating(false);
     setOutcome(undefined);
     setCreated(token);
@@ -86,7 +88,7 @@ export function Tokens({ tenant, user }: { tenant: string; user: Whoami }) {
       <Command text="ecpctl token list" />
       {creating && (
         <Panel title="Create a token" dismiss="Cancel" close={() => setCreating(false)}>
-          <TokenForm tenant={tenant} user={user} done={show} />
+          <TokenForm tenant={tenant} user={user} put={put} />
         </Panel>
       )}
       {revoking && (
@@ -109,7 +111,13 @@ export function Tokens({ tenant, user }: { tenant: string; user: Whoami }) {
 
 const hourMs = 3_600_000;
 
-function TokenForm({ tenant, user, done }: { tenant: string; user: Whoami; done: (token: TokenMade) => void }) {
+interface FormProps {
+  tenant: string;
+  user: Whoami;
+  put: (name: string, body: object) => Promise<void>;
+}
+
+function TokenForm({ tenant, user, put }: FormProps) {
   const { draft, bind } = useDraft({ hours: "720" });
 
   async function findName(name: string, grant: Grant): Promise<NameInUse | undefined> {
@@ -128,7 +136,7 @@ function TokenForm({ tenant, user, done }: { tenant: string; user: Whoami; done:
 
   async function create(name: string, grant: Grant) {
     const expires = draft.hours ? new Date(Date.now() + Number(draft.hours) * hourMs).toISOString() : undefined;
-    done(await send<TokenMade>("PUT", path("tokens", name), { ...grant, expires }));
+    await put(name, { ...grant, expires });
   }
 
   return (

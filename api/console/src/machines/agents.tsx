@@ -1,11 +1,11 @@
 // The machines that have joined with ecp-agent, and the tokens with which more can join.
 import { useRef, useState } from "preact/hooks";
+import { useTokenCreation } from "../access/newtoken";
 import { AgentState, cause } from "./agent";
 import { collect, hasRole, path, query, send } from "../client/api";
 import { AgentHealth, DrainButton } from "./drain";
 import { Field, useDraft, useSubmit } from "../components/form";
-import { useKeptFocus } from "../components/keepfocus";
-import { takeFocus } from "../components/keepfocus";
+import { takeFocus, useKeptFocus } from "../components/keepfocus";
 import { useData } from "../client/live";
 import { Ago, Badge, Button, Command, count, Pager, Panel, Trouble, usePages, useTitle, word } from "../components/parts";
 import { link } from "../client/route";
@@ -115,8 +115,9 @@ function NewToken({ tenant, existing, done }: { tenant: string; existing: JoinTo
   const { data: fleets } = useData<FleetList>(path("tenants", tenant, "fleets") + "?limit=100", { once: true });
   const [created, setCreated] = useState<JoinTokenCreated>();
   const fleet = draft.fleet.trim(), name = draft.name.trim() || fleet;
+  const createToken = useTokenCreation<JoinTokenCreated>();
   const { busy, error, onSubmit } = useSubmit(async () => {
-    setCreated(await send("PUT", tokenPath(tenant, fleet, name) + "?create=true", { uses: Number(draft.uses), ttl: draft.ttl }));
+    setCreated(await createToken(name, tokenPath(tenant, fleet, name) + "?create=true", { uses: Number(draft.uses), ttl: draft.ttl }));
     done();
   });
   if (created) {
