@@ -27,16 +27,31 @@ type editedSite struct {
 func openEditedSite(t *testing.T) *editedSite {
 	t.Helper()
 	c := startCluster(t, 1, "", "--secrets-key-file", secretsKey(t))
-	put(t, c.urls[0]+"/api/v1/tenants/default/fleets/edge", `{"settings": {"strategy": {"steps": [{"percent": 100}], "bake": "1s"}}}`)
 	p := &editedSite{
 		sitesPage: sitesPage{cluster: c, port: freePorts(t, 1)[0]},
 		backend:   launch.Loopback(startUpstream(t, "shop")),
 	}
+	setBake(t, c, "1s")
 	c.ecpctl(0, "", "expose", shopHost, p.backend, "--no-tls", "--http-port", strconv.Itoa(p.port), "--bind", "127.0.0.1")
 	c.startEnvoy(bootstrap.Options{Proxy: "edge-1", Fleet: "edge"})
 	p.browser = openConsole(t, c.nodes[0].URL()+"/#/default/sites/edge/"+shopHost)
 	p.responds(http.StatusOK)
 	return p
+}
+
+// setBake gives the fleet edge a strategy of one step.
+func setBake(t *testing.T, c *cluster, bake string) {
+	t.Helper()
+	settings := fmt.Sprintf(`{"settings": {"strategy": {"steps": [{"percent": 100}], "bake": %q}}}`, bake)
+	put(t, c.urls[0]+"/api/v1/tenants/default/fleets/edge", settings)
+}
+
+func (p *editedSite) awaitStable() {
+	p.t.Helper()
+	testkit.Until(p.t, "the fleet has a stable revision to return to", func() bool {
+		var fleet struct{ Revision, Stable int }
+		return get(p.cluster.urls[0]+"/api/v1/tenants/default/fleets/edge", &fleet) == nil && fleet.Stable == fleet.Revision
+	})
 }
 
 // responds waits until Envoy gives a visitor of the site a status.

@@ -99,10 +99,7 @@ func (p *editedSite) loseResponse() {
 
 // correctRejectedSite adds a site on a port that another program has taken.
 func (p *editedSite) correctRejectedSite() {
-	testkit.Until(p.t, "the fleet has a stable revision to return to", func() bool {
-		var fleet struct{ Revision, Stable int }
-		return get(p.cluster.urls[0]+"/api/v1/tenants/default/fleets/edge", &fleet) == nil && fleet.Stable == fleet.Revision
-	})
+	p.awaitStable()
 	p.goTo("new-site")
 	p.paste("[name=host]", fmt.Sprint(":", startUpstream(p.t, "another program")))
 	p.paste("[name=targets]", p.backend)

@@ -19,36 +19,38 @@ func (b *browser) pressByKey(text string) {
 	b.keys(" ")
 }
 
-func (p *editedSite) editEndpoints() {
-	const assignment = `{"@type": type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment, cluster_name: web,
+// webEndpoints has the one endpoint of the service web.
+const webEndpoints = `{"@type": type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment, cluster_name: web,
   endpoints: [{lb_endpoints: [{endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: %d}}}}]}]}`
+
+func (p *editedSite) editEndpoints() {
 	p.cluster.ecpctl(0, "", "endpoints", "put", "web", p.backend)
 	p.cluster.ecpctl(0, "", "expose", shopHost, "web", "--without", "basic-auth")
 	p.responds(http.StatusOK)
 	p.goTo("services/web")
 	p.press("Edit endpoints")
 	p.hasValue("textarea", "port_value")
-	p.paste("textarea", strings.Replace(fmt.Sprintf(assignment, 1), "127.0.0.1", "localhost", 1))
+	p.paste("textarea", strings.Replace(fmt.Sprintf(webEndpoints, 1), "127.0.0.1", "localhost", 1))
 	p.sees("Envoy would reject these endpoints")
 	p.tick("force")
 	p.shows("[aria-label=Preview]", "localhost")
-	p.paste("textarea", fmt.Sprintf(assignment, 1))
+	p.paste("textarea", fmt.Sprintf(webEndpoints, 1))
 	p.lacks("Force this change")
 	p.pressByKey("Apply")
 	p.sees("Nothing was saved", deadBackend)
 	p.focusIsOn("^Apply$")
 	p.accessible()
 	p.picture("console-endpoints")
-	p.paste("textarea", fmt.Sprintf(assignment, 12))
+	p.paste("textarea", fmt.Sprintf(webEndpoints, 12))
 	p.lacks("Apply anyway")
-	p.paste("textarea", fmt.Sprintf(assignment, 1))
+	p.paste("textarea", fmt.Sprintf(webEndpoints, 1))
 	p.shows("[aria-label=Preview]", `port_value: 1\b`)
 	p.lacks("Apply anyway")
 
 	other := startUpstream(p.t, "other")
 	p.cluster.ecpctl(0, "", "endpoints", "put", "web", "127.0.0.1:2", "--force")
 	p.responds(http.StatusServiceUnavailable)
-	p.paste("textarea", fmt.Sprintf(assignment, other))
+	p.paste("textarea", fmt.Sprintf(webEndpoints, other))
 	p.sees("Somebody else changed these endpoints")
 	p.press("Continue with mine")
 	p.press("Apply")

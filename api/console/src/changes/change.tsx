@@ -67,9 +67,8 @@ function ChangeForm({ tenant, fleet, loaded, reload }: {
         const { yaml } = changeSet(text, { ...rest, message: message || undefined, expect_revision: revision });
         return send<Changed>("POST", query(base + "/changes", overrides), yaml);
       };
-      // An override applies only to what its user saw, and a newer revision can add to the harm.
-      const isOverridden = overrides.force || overrides.probe === "off";
-      const done = await (isOverridden ? put(seen) : writeAsPreviewed(seen, put, () => dryRun({ force: false })));
+      // Force applies only to what its user saw, and a newer revision can add to the harm.
+      const done = await (overrides.force ? put(seen) : writeAsPreviewed(seen, put, () => dryRun({ force: false })));
       followWrite(tenant, fleet, done, submitted({ base: edited.value, text, message }));
       return done;
     },

@@ -1,4 +1,5 @@
 // The node's refusals of harmful writes, in the console's terms.
+import type { FieldError } from "../wire";
 
 export interface Reason {
   harm: string;
@@ -73,3 +74,14 @@ export const refusals: Record<string, Reason> = {
 
 /** The refusals that only the write itself gets, because they need probes or traffic. */
 export const probeRefusals = ["backend_unreachable", "protection_removed", "traffic_removed"];
+
+/** The findings that can refuse a write. Their text has measurements, which differ between attempts. */
+const measuredFindings = ["backend_unreachable", "backend_suspect", "traffic_removed"];
+
+/** Reports whether the user has accepted each finding that can refuse a write. Measured ones are only counted. */
+export function isAccepted(findings: FieldError[], accepted: FieldError[]): boolean {
+  const withCode = (all: FieldError[], code: string) => all.filter((finding) => finding.code === code);
+  const wasSeen = ({ detail }: FieldError) => accepted.some((seen) => seen.detail === detail);
+  const hasGrown = (code: string) => withCode(findings, code).length > withCode(accepted, code).length;
+  return withCode(findings, "protection_removed").every(wasSeen) && !measuredFindings.some(hasGrown);
+}

@@ -7,7 +7,7 @@ import type { Reverted } from "./done";
 import { getIfKept, type Origins, revisionOrigins, versionOrigins } from "./origins";
 import { Question, Refusal } from "./refusal";
 import { ChangeSummary, type Preview, Reach } from "./summary";
-import { followWrite } from "./undone";
+import { followLiveWrite, followWrite } from "./undone";
 import { allChanges } from "../components/diff";
 import { type Overrides, sendDryRun, useWrite } from "./write";
 import { useData } from "../client/live";
@@ -106,7 +106,11 @@ export async function planVersion(base: string, change: Undoable, version = "non
     lead: <p>This restores <b>version {to}</b> of {change.kind} <b>{change.name}</b>, immediately and in every fleet that uses it.</p>,
     origins: await versionOrigins(base, to),
     preview: { warnings: preview.warnings, notices: preview.notices, sitesUnknown: true },
-    write: () => write(false).then(({ notices }) => ({ notices, text: `Version ${to} of ${change.kind} ${change.name} is restored.` })),
+    write: async () => {
+      const written = await write(false);
+      followLiveWrite(written);
+      return { notices: written.notices, text: `Version ${to} of ${change.kind} ${change.name} is restored.` };
+    },
   };
 }
 

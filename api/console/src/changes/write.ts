@@ -3,7 +3,7 @@ import { useEffect, useMemo, useState } from "preact/hooks";
 import { isTransient, Problem, send } from "../client/api";
 import { showFailure, showFindings, useIsOpen } from "../components/written";
 import type { FieldError } from "../wire";
-import { probeRefusals, refusals } from "./reasons";
+import { isAccepted, probeRefusals, refusals } from "./reasons";
 
 /** The query parameters that decide what the node may refuse. */
 export type Overrides = { force: boolean; probe?: string };
@@ -90,7 +90,7 @@ export function usePreview<T>(request: string, run: (overrides: Overrides) => Pr
 
 interface Steps<T, Result> {
   preview: (overrides: Overrides) => Promise<T>;
-  /** If it overrides anything, it must fail unless the state is still that of the preview. */
+  /** If it is forced, it must fail unless the state is still that of the preview. */
   write: (preview: T, overrides: Overrides) => Promise<Result>;
   /** Not called if the form has closed, because the user may be in another one by then. */
   done: (result: Result) => void;
@@ -124,11 +124,16 @@ export function useWrite<T, Result extends { notices?: FieldError[] }>(
   const [failed, setFailed] = useState<{ edit: symbol; key: symbol; error: unknown }>();
   const isOpen = useIsOpen();
 
-  async function attempt(probe: string) {
+  /** probe=off silences all findings, so it follows only a fresh refusal that has none but the accepted ones. */
+  async function attempt(accepted?: FieldError[]) {
     if (busy || !preview) return;
     setBusy(true);
     try {
-      const result = await write(preview, { force: !!forced, probe });
+      const result = await write(preview, { force: !!forced, probe: "refuse" }).catch((error) => {
+        const isOverridden = accepted && isProbeRefusal(error) && isAccepted(error.errors, accepted);
+        if (!isOverridden) throw error;
+        return write(preview, { force: !!forced, probe: "off" });
+      });
       setFailed(undefined);
       showFindings(result, isOpen.current ? undefined : missed?.(result));
       if (isOpen.current) done(result);
@@ -143,29 +148,29 @@ export function useWrite<T, Result extends { notices?: FieldError[] }>(
 
   const error = busy ? undefined : failed?.error;
   const unconfirmed = error instanceof Problem && error.unconfirmed;
-  const isAsking = isProbeRefusal(error) && failed?.key === key;
+  const findings = isProbeRefusal(error) && failed?.key === key ? error.errors : undefined;
   const isRelevant = unconfirmed || failed?.edit === edit;
   return {
     ...previewed,
     ready: !!preview && !busy,
     apply: (event) => {
       event.preventDefault();
-      attempt("refuse");
+      attempt();
     },
     failure: isRelevant ? describe(error) : undefined,
     unconfirmed,
-    findings: isAsking ? (error as Problem).errors : undefined,
-    applyAnyway: () => attempt("off"),
+    findings,
+    applyAnyway: () => attempt(findings),
   };
 }
 
-function isProbeRefusal(error: unknown): boolean {
+function isProbeRefusal(error: unknown): error is Problem {
   return error instanceof Problem && probeRefusals.includes(error.code);
 }
 
 function describe(error: unknown): unknown {
-  if (!(error instanceof Problem)) return error;
   if (isProbeRefusal(error)) return undefined;
+  if (!(error instanceof Problem)) return error;
   // A write to a site lists the certificate steps that it has completed before it failed.
   const completed = error.errors.filter(({ path }) => path === "actions");
   const reworded = (message: string) => new Problem(error.status, error.code, message, completed);

@@ -2,6 +2,7 @@
 import { useState } from "preact/hooks";
 import { getIfKept } from "../changes/origins";
 import { Refusal } from "../changes/refusal";
+import { followLiveWrite } from "../changes/undone";
 import { useWrite } from "../changes/write";
 import { path, Problem, query, send } from "../client/api";
 import { Remarks } from "../components/diff";
@@ -29,7 +30,11 @@ function Upload({ tenant, fixed, done }: { tenant: string; fixed?: string; done:
   });
   const write = useWrite(name && draft.certificate_chain && draft.private_key && JSON.stringify(draft), {
     preview: ({ force }) => Promise.all([put({ force, dry_run: true }), getIfKept<Secret>(url)]),
-    write: ([, replaced], { force }) => put({ force, expect_version: replaced?.version ?? "none" }),
+    write: async ([, replaced], { force }) => {
+      const written = await put({ force, expect_version: replaced?.version ?? "none" });
+      followLiveWrite(written); // without the input, which has a private key
+      return written;
+    },
     done: () => {
       done();
       goAfterSave(link(tenant, "secrets", name));

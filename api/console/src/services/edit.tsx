@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import { Conflict, useBase } from "../changes/conflict";
 import { ifKept } from "../changes/origins";
 import { Question, Refusal } from "../changes/refusal";
+import { followLiveWrite, useRestoredInput } from "../changes/undone";
 import { type Overrides, useWrite } from "../changes/write";
 import { get, path, query, send } from "../client/api";
 import { useData } from "../client/live";
@@ -49,7 +50,8 @@ export function EditService({ tenant, name }: { tenant: string; name: string }) 
 
 function EndpointsForm({ url, loaded, page }: { url: string; loaded: Stored; page: string }) {
   const base = useBase(loaded, () => ifKept(readStored(url)));
-  const [text, setText] = useState(loaded.yaml);
+  const { restored, submitted } = useRestoredInput<string>();
+  const [text, setText] = useState(restored ?? loaded.yaml);
   const before = base.value?.yaml ?? "";
   const version = base.value?.version ?? "none";
   useUnsaved(text !== before);
@@ -60,7 +62,11 @@ function EndpointsForm({ url, loaded, page }: { url: string; loaded: Stored; pag
   const request = text !== before && !base.conflicts && !isDiscovered ? `${version} ${text}` : "";
   const write = useWrite(request, {
     preview: (overrides) => put({ ...overrides, dry_run: true }).finally(base.check),
-    write: (_, overrides) => put(overrides),
+    write: async (_, overrides) => {
+      const written = await put(overrides);
+      followLiveWrite(written, submitted(text));
+      return written;
+    },
     done: () => goAfterSave(page),
   });
   const result = write.preview;

@@ -2,6 +2,7 @@
 import { useState } from "preact/hooks";
 import { Conflict } from "../changes/conflict";
 import { Question, Refusal } from "../changes/refusal";
+import { useRestoredInput } from "../changes/undone";
 import { Field, TextFile } from "../components/form";
 import { Command, Panel, Trouble, word } from "../components/parts";
 import { describeDraft, draftOf } from "./draft";
@@ -21,7 +22,9 @@ export function MaintenanceDialog({ tenant, fleet, host, loaded, action, close }
   loaded?: Settings;
   action: "start" | "end"; close: () => void;
 }) {
-  const [page, setPage] = useState(defaultPage), starts = action === "start", label = "Maintenance page";
+  const { restored, submitted } = useRestoredInput<string>();
+  const [page, setPage] = useState(restored ?? defaultPage);
+  const starts = action === "start", label = "Maintenance page";
   const url = sitePath(tenant, fleet, host);
   const base = useSiteBase(url, loaded);
   const write = useSiteWrite({
@@ -30,6 +33,7 @@ export function MaintenanceDialog({ tenant, fleet, host, loaded, action, close }
     body: { maintenance: starts ? page : null },
     message: `${action} the maintenance of ${host}`,
     base,
+    form: starts ? submitted(page) : undefined,
     done: close,
   });
   const draftFor = (site?: Settings) => draftOf(host, fleet, site?.spec);

@@ -10,7 +10,7 @@ import { awaitsOrder, NotLive, ReadinessBadge } from "./readiness";
 import { RecentRequests } from "./requests";
 import { Done, type Reverted } from "../changes/done";
 import { RevertDialog, RevertOffer } from "../changes/revert";
-import { link } from "../client/route";
+import { link, parameters, setParameter } from "../client/route";
 import { Routes } from "../routes/routes";
 import { focusHeading } from "../shell/focus";
 import { Settings } from "./settings";
@@ -32,12 +32,13 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
   const editable = site?.source === "expose" && mayChange(tenant, name), inMaintenance = !!site?.spec?.maintenance;
   const main = site?.alias_of ?? host; // an alias has no settings of its own
   const readiness = site?.readiness ?? error?.readiness; // a site that was rolled back is not found
-  const [dialog, setDialog] = useState<"start" | "end">();
+  const maintenance = parameters.value.get("maintenance"); // in the address, so that "Edit my input" can open it
+  const hasDialog = (maintenance === "start" || maintenance === "end") && mayChange(tenant, name);
   const [reverting, setReverting] = useState<SiteHistoryEntry>();
   const [reverted, setReverted] = useState<Reverted>();
   const closeMaintenance = () => {
     const wasApplied = !!document.querySelector("dialog[open]"); // Cancel closes the dialog first, which returns the focus
-    setDialog(undefined);
+    setParameter("maintenance", "");
     reload();
     if (wasApplied) setTimeout(focusHeading); // the button that has opened it is about to disappear
   };
@@ -54,7 +55,7 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
         {site && <p class="state" role="status"><SiteHealth traffic={site.traffic} partial={!!site.missing?.length} /></p>}
         <div class="actions">
           <WindowChoice />
-          {editable && !inMaintenance && <button type="button" onClick={() => setDialog("start")}>Start maintenance</button>}
+          {editable && !inMaintenance && <button type="button" onClick={() => setParameter("maintenance", "start")}>Start maintenance</button>}
           {editable && <a class="button main" href={link(tenant, "sites", name, main, "edit")}>Edit site</a>}
         </div>
       </div>
@@ -65,11 +66,11 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
         <section class="card note" aria-label="Maintenance">
           <div class="row">
             <p><b>This site is in maintenance.</b> Visitors get its maintenance page, with the status 503, once they have passed any login or allow list.</p>
-            {editable && <div class="actions"><button type="button" class="main" onClick={() => setDialog("end")}>End maintenance</button></div>}
+            {editable && <div class="actions"><button type="button" class="main" onClick={() => setParameter("maintenance", "end")}>End maintenance</button></div>}
           </div>
         </section>
       )}
-      {dialog && <MaintenanceDialog tenant={tenant} fleet={name} host={main} loaded={settingsOf(site)} action={dialog} close={closeMaintenance} />}
+      {hasDialog && (site || error) && <MaintenanceDialog tenant={tenant} fleet={name} host={main} loaded={settingsOf(site)} action={maintenance} close={closeMaintenance} />}
       {reverting && <RevertDialog tenant={tenant} fleet={name} change={reverting} close={() => setReverting(undefined)} done={finishRevert} />}
       {reverted && <Done tenant={tenant} fleet={name} outcome={reverted} dismiss={() => setReverted(undefined)}>Earlier errors still count until they leave the time range.</Done>}
       {site && !awaitsOrder(readiness) && <Incident tenant={tenant} site={site} revert={setReverting} />}

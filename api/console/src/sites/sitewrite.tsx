@@ -1,6 +1,6 @@
 // A write to a site, with its preview.
 import type { ComponentChildren } from "preact";
-import { path, query, send } from "../client/api";
+import { path, Problem, query, send } from "../client/api";
 import { type Base, useBase } from "../changes/conflict";
 import { draftOrigins, getIfKept } from "../changes/origins";
 import { ChangeSummary, Reach } from "../changes/summary";
@@ -31,7 +31,7 @@ interface SiteWrite {
   url: string;
   body: SitePatch;
   message?: string;
-  /** The site that the user has seen. Without it, the write expects the revision of its preview. */
+  /** The site that the user has seen. Without it, the write expects the site of its preview. */
   base?: Base<Settings>;
   form?: Submitted;
   done: (passwords?: NewPasswords) => void;
@@ -40,16 +40,28 @@ interface SiteWrite {
 export function useSiteWrite({ method, url, body, message, base, form, done }: SiteWrite) {
   const version = base && (base.value?.version ?? "none");
   const isPatch = method === "PATCH";
-  const address = ({ force, probe }: Overrides, dry_run: boolean) => (
-    query(url, { dry_run, content: dry_run, force, probe: isPatch && probe, create: isPatch && !base, expect_version: version })
+  const address = ({ force, probe }: Overrides, dry_run: boolean, expect_version?: string) => (
+    query(url, { dry_run, content: dry_run, force, probe: isPatch && probe, create: isPatch && !base, expect_version })
   );
+  const dryRun = (overrides: Overrides, expected?: string) => sendDryRun<SiteChanged>(method, address(overrides, true, expected), body);
+
+  /** Returns the site's version, unless the patch now has another result, as on a Gateway with new ports. */
+  async function previewedVersion(seen: SiteChanged): Promise<string> {
+    const current = (seen.previous && (await getIfKept<Site>(url))?.version) || "none";
+    const settings = ({ previous, spec }: SiteChanged) => JSON.stringify([previous, spec]);
+    if (settings(await dryRun({ force: false }, current)) === settings(seen)) return current;
+    throw new Problem(409, "revision_conflict", "the site's settings have changed");
+  }
+
   return useWrite(url && !base?.conflicts ? JSON.stringify([url, base?.value, body]) : "", {
-    preview: (overrides) => sendDryRun<SiteChanged>(method, address(overrides, true), body).finally(base?.check),
+    preview: (overrides) => dryRun(overrides, version).finally(base?.check),
     write: async (preview, overrides) => {
-      const affectsOthers = !base || overrides.force || overrides.probe === "off";
-      const expect_revision = affectsOthers ? preview.change?.revision : undefined;
+      // The node checks neither a forced write nor a deletion against the fleet's other sites.
+      const dependsOnFleet = overrides.force || !isPatch;
+      const expect_revision = dependsOnFleet ? preview.change?.revision : undefined;
       await base?.check();
-      const result = await send<SiteChanged>(method, address(overrides, false), { ...body, message, expect_revision });
+      const expected = base || dependsOnFleet ? version : await previewedVersion(preview);
+      const result = await send<SiteChanged>(method, address(overrides, false, expected), { ...body, message, expect_revision });
       followWrite(result.tenant, result.fleet, result.change, form);
       const passwords = result.passwords ?? (body.basic_auth_user ? lostPasswords(preview) : undefined);
       return { passwords, notices: result.change?.notices };
