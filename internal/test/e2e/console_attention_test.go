@@ -108,6 +108,7 @@ func TestConsoleAnnouncesProblems(t *testing.T) {
 	b.shows(".checkup li", "^critical A site is failing: shop.test connection refused SiteFailing ecpctl sites shop.test")
 	const announced = "main [aria-live=assertive]"
 	b.shows(announced, "^$")
+	b.keys(kb.Tab) // a page gets no focus events before its first real input
 	b.putFocusOn(".checkup li a")
 
 	b.does("fail another site", `failing.unshift("blog.test"), ""`)

@@ -6,7 +6,7 @@ export const readTokens = collect((token: Token) => token);
 export const readBindings = collect((binding: Binding) => binding);
 
 /** Returns a text such as "fleet edge in tenant acme". */
-export function describeScope({ tenant, fleet }: Pick<Grant, "tenant" | "fleet">): string {
+function describeScope({ tenant, fleet }: Pick<Grant, "tenant" | "fleet">): string {
   if (!tenant) return "the whole cluster";
   return fleet ? `fleet ${fleet} in tenant ${tenant}` : `tenant ${tenant}`;
 }

@@ -1,5 +1,6 @@
 // Notices that somebody else has changed the object in a form, and lets the user decide.
 import { useRef, useState } from "preact/hooks";
+import { isSame } from "../components/compare";
 import { TextDiff } from "../components/diff";
 
 /** The state of an object that the edits in a form are based on. `undefined` means that it does not exist. */
@@ -12,10 +13,6 @@ export interface Base<T> {
   check: () => Promise<void>;
   /** Bases the edits on the latest state. */
   advance: () => void;
-}
-
-function isSame(a: unknown, b: unknown): boolean {
-  return JSON.stringify(a) === JSON.stringify(b);
 }
 
 /** A form that has loaded nothing has no `read`, and never conflicts. */

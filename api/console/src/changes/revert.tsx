@@ -8,6 +8,7 @@ import { getIfKept, type Origins, revisionOrigins, versionOrigins } from "./orig
 import { Question, Refusal } from "./refusal";
 import { ChangeSummary, type Preview, Reach } from "./summary";
 import { followLiveWrite, followWrite } from "./undone";
+import { isSame } from "../components/compare";
 import { allChanges } from "../components/diff";
 import { type Overrides, sendDryRun, useWrite } from "./write";
 import { useData } from "../client/live";
@@ -118,7 +119,7 @@ async function planEndpoints({ tenant, change }: Target): Promise<Plan> {
   const base = path("tenants", tenant, "endpoints", change.name);
   const now = await getIfKept<Endpoints>(base); // the change may have been their deletion
   const past = await get<PastEndpoints>(`${base}/history?n=${restored(change)}`);
-  if (JSON.stringify(now?.resource) === JSON.stringify(past.resource)) return { lead: <p>There is nothing to roll back: the service already has these endpoints.</p> };
+  if (isSame(now?.resource, past.resource)) return { lead: <p>There is nothing to roll back: the service already has these endpoints.</p> };
   const plan = await planVersion(base, change, now?.version);
   return {
     ...plan,

@@ -40,3 +40,8 @@ function align(before: string[], after: string[]): Line[] {
     return change.value.map(change.removed ? removed : kept);
   });
 }
+
+/** Compares two values as JSON. The node always writes the fields of an object in the same order. */
+export function isSame(a: unknown, b: unknown): boolean {
+  return JSON.stringify(a) === JSON.stringify(b);
+}

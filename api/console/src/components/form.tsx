@@ -53,7 +53,7 @@ export function useDraft<T extends Record<string, string>>(initial: T) {
   return { draft, set, bind, replace: setDraft };
 }
 
-/** Runs work when a form is submitted, once at a time, and keeps its error. */
+/** Runs work when a form is submitted or a button is pressed, once at a time, and keeps its error. */
 export function useSubmit(work: () => Promise<unknown>) {
   const [{ busy, error }, setState] = useState<{ busy: boolean; error?: unknown }>({ busy: false });
   const isOpen = useIsOpen();

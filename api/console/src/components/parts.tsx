@@ -5,8 +5,8 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useId, useRef, useState } from "preact/hooks";
 import { Problem } from "../client/api";
 import { mayLeave, useUnsaved } from "../client/unsaved";
-import { showFailure, useIsOpen } from "./written";
 import { Badge } from "./badge";
+import { useSubmit } from "./form";
 import { formatDate, formatDateTime } from "./time";
 
 export { Badge };
@@ -70,24 +70,10 @@ export function Trouble({ error }: { error?: unknown }) {
 export function Button({ work, children, kind = "", disabled }: {
   work: () => Promise<unknown>; children: ComponentChildren; kind?: "" | "main" | "danger"; disabled?: boolean;
 }) {
-  const [busy, setBusy] = useState(false);
-  const [error, setError] = useState<unknown>();
-  const isOpen = useIsOpen();
-  const press = async () => {
-    setBusy(true);
-    setError(undefined);
-    try {
-      await work();
-    } catch (e) {
-      if (isOpen.current) setError(e);
-      else showFailure(e);
-    } finally {
-      setBusy(false);
-    }
-  };
+  const { busy, error, onSubmit } = useSubmit(work);
   return (
     <>
-      <button type="button" class={kind} disabled={disabled || busy} aria-busy={busy} onClick={press}>{children}</button>
+      <button type="button" class={kind} disabled={disabled || busy} aria-busy={busy} onClick={onSubmit}>{children}</button>
       <Trouble error={error} />
     </>
   );

@@ -1,7 +1,6 @@
 // The table of all pages. Where its columns do not fit, each row becomes a card with labelled cells.
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { useKeptFocus } from "./keepfocus";
 
 /** A table is readable with this many pixels for each column, and some more for the first. */
 const columnWidth = 80;
@@ -17,7 +16,6 @@ interface Props {
 /** The layout depends on the room of the table, not of the window, so it also fits panels and cards. */
 export function Table({ children, ...attributes }: Props) {
   const frame = useRef<HTMLDivElement>(null);
-  useKeptFocus(frame);
   const [stacked, setStacked] = useState(false);
   // Cards fit any width, so the width at which the columns overflowed must be remembered.
   const overflowWidth = useRef(0);

@@ -2,6 +2,7 @@
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { get, mayChange, path, query, send } from "../client/api";
 import { useUnsaved } from "../client/unsaved";
+import { isSame } from "../components/compare";
 import { Field, useSubmit } from "../components/form";
 import { Command, Trouble, word } from "../components/parts";
 import type { Fleet, FleetWritten, Strategy } from "../wire";
@@ -25,11 +26,6 @@ export function StrategyTab({ fleet }: { fleet: Fleet }) {
 interface Edit {
   base: Strategy;
   draft: Draft;
-}
-
-/** The node always writes the fields in the same order. */
-function isSame(a: Strategy, b: Strategy): boolean {
-  return JSON.stringify(a) === JSON.stringify(b);
 }
 
 function StrategyForm({ fleet }: { fleet: Fleet }) {

@@ -1,11 +1,11 @@
 // The machines that have joined with ecp-agent, and the tokens with which more can join.
-import { useRef, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { useTokenCreation } from "../access/newtoken";
 import { AgentState, cause } from "./agent";
 import { collect, hasRole, path, query, send } from "../client/api";
 import { AgentHealth, DrainButton } from "./drain";
 import { Field, useDraft, useSubmit } from "../components/form";
-import { takeFocus, useKeptFocus } from "../components/keepfocus";
+import { takeFocus } from "../shell/focus";
 import { useData } from "../client/live";
 import { Ago, Badge, Button, Command, count, Pager, Panel, Trouble, usePages, useTitle, word } from "../components/parts";
 import { link } from "../client/route";
@@ -19,10 +19,8 @@ export function Agents({ tenant }: { tenant: string }) {
   useTitle("Machines");
   const admin = hasRole("admin", tenant), [adding, setAdding] = useState(false);
   const tokens = useData<JoinTokenList>(admin ? path("tenants", tenant, "join-tokens") + "?limit=1000" : "", { kinds: /^(join_token|agent)_/, read: readTokens });
-  const page = useRef<HTMLElement>(null);
-  useKeptFocus(page); // a revoked token disappears with its button
   return (
-    <main ref={page}>
+    <main>
       <div class="row">
         <h1>Machines</h1>
         {admin && <div class="actions"><button type="button" class="main" onClick={() => setAdding(true)}>Create join token</button></div>}
@@ -41,10 +39,8 @@ export function AgentTable({ tenant, fleet }: { tenant: string; fleet?: string }
   // An agent's reports cause no events.
   const url = query(path("tenants", tenant, "agents"), { fleet, limit: 50, cursor: pages.cursor });
   const { data, error, reload } = useData<AgentList>(url, { fleet, kinds: /^(agent|proxy|upgrade)_/, every: 5000 });
-  const list = useRef<HTMLElement>(null);
-  useKeptFocus(list); // Undrain replaces Drain
   return (
-    <section ref={list}>
+    <section>
       <Trouble error={error} />
       {data?.items.length === 0 && <p class="empty">No machine has joined yet. With a join token{!hasRole("admin", tenant) && " from an administrator"}, one command turns a Linux machine into a proxy.</p>}
       <Rows class="agents" all={data?.items ?? []} head={<><th>Machine</th><th>State</th><th>Health</th>{!fleet && <th>Fleet</th>}<th>Envoy</th><th>ecp-agent</th><th>Last contact</th>{operator && <th>Action</th>}</>}>

@@ -1,19 +1,15 @@
 // The rollouts that wait for a person. Each links to its fleet, which shows the change and has the button.
 import { ArrowRight } from "lucide-preact";
-import { useRef } from "preact/hooks";
 import { mayChange, path } from "../client/api";
 import { useData } from "../client/live";
 import { link } from "../client/route";
-import { useKeptFocus } from "../components/keepfocus";
 import { Ago, count, withoutOverrides } from "../components/parts";
 import type { Fleet, Rollout } from "../wire";
 
 export function Approvals({ tenant, fleets }: { tenant: string; fleets: Fleet[] }) {
-  const card = useRef<HTMLElement>(null);
-  useKeptFocus(card);
   if (!fleets.length) return null;
   return (
-    <section ref={card} class="card approvals" aria-label="Approvals">
+    <section class="card approvals" aria-label="Approvals">
       <h2>{count(fleets.length, "rollout awaits", "rollouts await")} approval</h2>
       <ul>
         {fleets.map((fleet) => (

@@ -1,7 +1,6 @@
 // A list of problems or notes, and the announcement of new critical problems.
 import { useRef, useState } from "preact/hooks";
 import { link } from "../client/route";
-import { useKeptFocus } from "../components/keepfocus";
 import { Badge, Command, count } from "../components/parts";
 import type { StatusProblem } from "../wire";
 import { titleOf } from "./titles";
@@ -40,14 +39,12 @@ interface ListProps {
 }
 
 export function ProblemList({ tenant, problems, limit = problems.length }: ListProps) {
-  const frame = useRef<HTMLDivElement>(null);
-  useKeptFocus(frame);
   const [expanded, setExpanded] = useState(false);
   const focused = document.activeElement?.closest("li")?.dataset.problem;
   const shown = keyed(problems).filter(([key], i) => expanded || i < limit || key === focused);
   const collapsed = problems.length - shown.length;
   return (
-    <div ref={frame} class="problem-list">
+    <div class="problem-list">
       {shown.length > 0 && (
         <ul>
           {shown.map(([key, problem]) => (

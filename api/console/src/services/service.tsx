@@ -5,6 +5,7 @@ import { endpointsOf } from "./assignment";
 import { isEditable } from "./edit";
 import { GoBack } from "../components/back";
 import { Unhealthy } from "../fleets/backends";
+import { isSame } from "../components/compare";
 import { Changes } from "../components/diff";
 import { useData } from "../client/live";
 import { backendName } from "../fleets/names";
@@ -134,7 +135,6 @@ function Difference({ base, name, now, from, to, folded }: { base: string; name:
   const before = from === present ? now?.resource : a.data?.resource, after = to === present ? now?.resource : b.data?.resource;
   if (a.error || b.error) return <Trouble error={a.error ?? b.error} />;
   if (from !== present && !a.data || to !== present && !b.data) return null;
-  const same = JSON.stringify(before) === JSON.stringify(after);
   const op = before === undefined ? "added" : after === undefined ? "removed" : "updated";
-  return <Changes changed={same ? [] : [{ op, type: "endpoints", name, before, after }]} folded={folded} />;
+  return <Changes changed={isSame(before, after) ? [] : [{ op, type: "endpoints", name, before, after }]} folded={folded} />;
 }

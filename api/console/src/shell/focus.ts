@@ -9,6 +9,11 @@ export function focusHeading(): HTMLElement | null {
   return heading;
 }
 
+/** The `ref` of an element that replaces a form, such as the heading of its result. */
+export function takeFocus(element: HTMLElement | null) {
+  element?.focus();
+}
+
 /** Moves the focus to the heading after a link is followed, unless the link stays on the page, as a fleet's tab does. */
 export function useFocusOnNavigation() {
   useLayoutEffect(() => {
@@ -46,7 +51,7 @@ function focusContainer(container: HTMLElement) {
 
 /**
  * Keeps the user's place when the focused control is disabled or removed: the closest remaining element around it
- * stands in, or else the heading. A control that is enabled again gets the focus back.
+ * stands in, or else the heading. A control that has moved or is enabled again gets the focus back.
  */
 export function useFocusRecovery() {
   useLayoutEffect(() => {

@@ -1,5 +1,6 @@
 // The texts of the site form, and the patch that they stand for. A patch has only the fields that were changed,
 // so edits to the site's documents survive, and so does any option that the form does not show.
+import { isSame } from "../components/compare";
 import { filledResponses, parseResponses, showResponses } from "./responses";
 import { toYAML } from "../components/yaml";
 import type { SitePatch, SiteSpec } from "../wire";
@@ -124,7 +125,7 @@ export function uses(draft: Draft, ...methods: string[]): boolean { return draft
 /** Returns those of the named fields whose values differ from the stored ones. */
 function changed(draft: Draft, stored: Draft, ...names: Stored[]): SitePatch {
   const value = (of: Draft, name: Stored) => formats[name].parse(of[name]);
-  const differs = (name: Stored) => JSON.stringify(value(draft, name)) !== JSON.stringify(value(stored, name));
+  const differs = (name: Stored) => !isSame(value(draft, name), value(stored, name));
   return Object.fromEntries(names.filter(differs).map((name) => [name, value(draft, name)]));
 }
 
@@ -147,7 +148,7 @@ function tlsPatch(draft: Draft, stored: Draft, isNew: boolean): SitePatch {
     const mode = of["tls.mode"] as "auto" | "secret" | "none";
     return mode === "secret" ? { mode, secret: of["tls.secret"].trim() } : { mode, issuer: mode === "auto" && of["tls.issuer"] || undefined };
   };
-  const tls = tlsOf(draft), differs = isNew || JSON.stringify(tls) !== JSON.stringify(tlsOf(stored));
+  const tls = tlsOf(draft), differs = isNew || !isSame(tls, tlsOf(stored));
   return {
     ...(differs && { tls }),
     ...(tls.mode === "auto" && draft.accept_terms && { accept_terms: true, email: draft.email.trim() || undefined }),

@@ -5,6 +5,7 @@ import { Conflict } from "../changes/conflict";
 import { Question, Refusal } from "../changes/refusal";
 import { useRestoredInput } from "../changes/undone";
 import { siteControls } from "./controls";
+import { isSame } from "../components/compare";
 import { allChanges } from "../components/diff";
 import { describeDraft, draftOf, hasBackend, isPortOnly, mergeDraft, patchOf, type Draft } from "./draft";
 import { Field, useDraft } from "../components/form";
@@ -65,7 +66,7 @@ function SiteForm({ tenant, place, loaded, fleets }: { tenant: string; place: { 
   const lacksCertificate = mode === "secret" && !draft["tls.secret"].trim();
   const ready = host && fleet && !lacksBackend && !lacksCertificate && JSON.stringify(patch) !== "{}";
   const [passwords, setPasswords] = useState<NewPasswords>(), leave = () => goAfterSave(link(tenant, "sites", fleet, host));
-  useUnsaved(!passwords && (!!message || JSON.stringify(draft) !== JSON.stringify(stored)));
+  useUnsaved(!passwords && (!!message || !isSame(draft, stored)));
   const write = useSiteWrite({
     method: "PATCH",
     url: ready ? sitePath(tenant, fleet, host) : "",

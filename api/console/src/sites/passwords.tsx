@@ -1,6 +1,6 @@
 // The passwords that a write to a site has generated.
 import { useUnsaved } from "../client/unsaved";
-import { takeFocus } from "../components/keepfocus";
+import { takeFocus } from "../shell/focus";
 import type { SiteChanged } from "../wire";
 
 /** Passwords by user name. A repeated request returns none, so "" stands for one that was lost. */

@@ -12,7 +12,6 @@ import { Done, type Reverted } from "../changes/done";
 import { RevertDialog, RevertOffer } from "../changes/revert";
 import { link, parameters, setParameter } from "../client/route";
 import { Routes } from "../routes/routes";
-import { focusHeading } from "../shell/focus";
 import { Settings } from "./settings";
 import { Backend, Certificate, chosenWindow, duration, Gaps, percent, Protection, SiteHealth, siteName, WindowChoice } from "./siteparts";
 import { settingsOf, sitePath } from "./sitewrite";
@@ -37,10 +36,8 @@ export function SitePage({ tenant, fleet: name, host }: { tenant: string; fleet:
   const [reverting, setReverting] = useState<SiteHistoryEntry>();
   const [reverted, setReverted] = useState<Reverted>();
   const closeMaintenance = () => {
-    const wasApplied = !!document.querySelector("dialog[open]"); // Cancel closes the dialog first, which returns the focus
     setParameter("maintenance", "");
     reload();
-    if (wasApplied) setTimeout(focusHeading); // the button that has opened it is about to disappear
   };
   const finishRevert = (outcome: Reverted) => {
     setReverting(undefined);
