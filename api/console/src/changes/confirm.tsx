@@ -6,7 +6,7 @@ import { Draining } from "../components/diff";
 import { showFindings } from "../components/written";
 import { revisionOrigins } from "./origins";
 import { awaitsApproval } from "./outcome";
-import { comparisonUrl, readComparison } from "./reads";
+import { comparisonUrl, probeUrl, readComparison, withProbe } from "./reads";
 import { Refusal } from "./refusal";
 import { ChangeSummary } from "./summary";
 import { followWrite } from "./undone";
@@ -165,6 +165,9 @@ const mostPromoted = 50;
 
 function Promotion({ base, r, full = false, confirm }: { base: string; r: Rollout; full?: boolean; confirm: Confirm }) {
   const diff = useData(comparisonUrl(base, r.from, r.to), { once: true, read: (url, signal) => readComparison(url, signal, mostPromoted) });
+  const probe = useData<Diff>(probeUrl(base, r.from, r.to), { once: true }); // it can take seconds
+  const isProbing = !probe.data && !probe.error;
+  const preview = diff.data && withProbe(diff.data.preview, probe.data);
   const earlier = useData<RolloutList>(`${base}/rollouts`, { once: true });
   const all = r.steps.at(-1)!.proxies, next = r.steps[r.step];
   // After its first step, a rollout catches up with those that it has superseded.
@@ -186,7 +189,10 @@ function Promotion({ base, r, full = false, confirm }: { base: string; r: Rollou
     <>
       {r.state === "Paused" && !awaitsApproval(r) && <p class="trouble">The rollout {r.cause ? "has failed" : "is paused"}: {r.reason}</p>}
       <Trouble error={diff.error ?? earlier.error} />
-      <ChangeSummary lead={lead} {...diff.data} decision={confirm(!!diff.data && !!overtaken)} />
+      <ChangeSummary lead={lead} origins={diff.data?.origins} preview={preview} decision={confirm(!!preview && !!overtaken && !isProbing)}>
+        {preview && isProbing && <p class="hint">Probing the new backends…</p>}
+        {preview && probe.error && <p class="hint">Any new backends are unchecked: {probe.error.message}</p>}
+      </ChangeSummary>
     </>
   );
 }

@@ -14,6 +14,18 @@ export function comparisonUrl(fleetUrl: string, from: number, to: number): strin
   return `${fleetUrl}/revisions/${to}/diff?content=true&impact=true&from=${from}`;
 }
 
+/** Each read of this URL makes a proxy probe the new backends, so it must not be polled. */
+export function probeUrl(fleetUrl: string, from: number, to: number): string {
+  return `${fleetUrl}/revisions/${to}/diff?probe=report&from=${from}`;
+}
+
+/** Adds the findings from a probeUrl to a preview. They come first, so that they are never folded. */
+export function withProbe(preview: Preview, probe?: Diff): Preview {
+  const warnings = [...(probe?.warnings ?? []), ...(preview.warnings ?? [])];
+  const notices = [...(probe?.notices ?? []), ...(preview.notices ?? [])];
+  return { ...preview, warnings, notices };
+}
+
 /** Reads a URL from comparisonUrl. */
 export async function readComparison(url: string, signal?: AbortSignal, mostOrigins?: number): Promise<Comparison> {
   const diff = await get<Diff>(url, signal);
