@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/org/envoy-control-plane/api"
 	"github.com/org/envoy-control-plane/api/wire"
 )
 
@@ -178,6 +179,19 @@ func TestApproverLearnsNothingOfOtherFleetsSecrets(t *testing.T) {
 	if strings.Contains(findings, "merger") || strings.Contains(findings, "blue") {
 		t.Errorf("the findings reveal another fleet's secret: %s", findings)
 	}
+}
+
+func TestLaterRevertDoesNotHideRemovedTrafficFromApprover(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, withEnvoy, func(_ *rig, _ *api.Config, d *api.Deps) {
+		d.Traffic = siteTraffic(map[string][2]float64{"busy.route.cart": {30, 0}}, nil)
+	}).withFleet()
+	sites := rawSites("busy")
+	r.change(web, sites)
+	r.change(strings.ReplaceAll(sites, "/cart", "/basket"))
+	r.change(cluster("spare", ""))
+	r.post(fleetPath+"/revert", `{"revision": 3}`).is(201)
+	contains(t, r.approvalPreview(1, "impact=true").Warnings, "the change removes busy.test /cart, which has served")
 }
 
 func TestApproverProbesNewBackends(t *testing.T) {

@@ -18,6 +18,8 @@ import (
 func OfStored(deps Deps, hasFleet func(name string) bool, st *fsm.State, from, to *fsm.Revision) *Review {
 	intent := Intent{DryRun: true, Force: true, KnownFindings: true, AllFindings: true, HasFleet: hasFleet}
 	switch {
+	case from != nil && from.Info.GetRevision()+1 != to.Info.GetRevision():
+		// Any of several revisions may be an edit, which gets the most checks.
 	case to.Info.GetRollbackOf() > 0:
 		intent.Kind = Rollback
 	case to.Info.GetRevertOf() > 0:
