@@ -35,10 +35,16 @@ func TestConsoleApprovalProbesNewBackend(t *testing.T) {
 	b.shows(".approval:has(button.main:enabled)", "^(?!.*(Warning|Probing)).*"+address)
 
 	backend.Close()
+	b.press("Approve")
+	b.shows(".approval", "Nothing was changed, because a new backend has failed.*"+address+" refused the connection")
+
 	b.does("leave the fleet", `location.hash = "#/default", ""`)
 	b.shows(".approvals", "Revision 2 of fleet edge")
 	b.intercept("hold the probe", `async (url, init) => {
-		if (url.includes("probe=report")) await new Promise((resolve) => (window.releaseProbe = resolve));
+		if (url.includes("probe=report")) {
+			restore();
+			await new Promise((resolve) => (window.releaseProbe = resolve));
+		}
 		return real(url, init);
 	}`)
 	b.press("Review")
@@ -47,4 +53,10 @@ func TestConsoleApprovalProbesNewBackend(t *testing.T) {
 	b.shows(".approval:has(button.main:enabled)", "Warning shop.example.com /: "+address+" refused the connection")
 	b.accessible()
 	b.picture("console-approval-probe")
+
+	b.press("Approve") // the approver has now seen the warning
+	testkit.Until(t, "the approval ends the first step", func() bool {
+		var rollout struct{ Step int }
+		return get(fleet+"/rollout", &rollout) == nil && rollout.Step == 2
+	})
 }

@@ -141,7 +141,8 @@ async function writeAsPreviewed(seen: Changed, write: (preview: Changed) => Prom
   } catch (e) {
     if (!(e instanceof Problem) || e.code !== "revision_conflict") throw e;
     const now = await dryRun();
-    const effect = (preview: Changed) => JSON.stringify([writtenChanges(preview), preview.warnings]);
+    const losses = (preview: Changed) => preview.notices?.filter(({ code }) => code === "protection_removed") ?? [];
+    const effect = (preview: Changed) => JSON.stringify([writtenChanges(preview), preview.warnings, losses(preview)]);
     const isComparable = !writtenChanges(now).some((change) => change.omitted);
     if (isComparable && effect(now) === effect(seen)) return write(now);
     throw e;

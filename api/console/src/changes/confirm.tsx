@@ -7,6 +7,7 @@ import { showFindings } from "../components/written";
 import { revisionOrigins } from "./origins";
 import { awaitsApproval } from "./outcome";
 import { comparisonUrl, probeUrl, readComparison, withProbe } from "./reads";
+import { isAccepted } from "./reasons";
 import { Refusal } from "./refusal";
 import { ChangeSummary } from "./summary";
 import { followWrite } from "./undone";
@@ -92,7 +93,7 @@ export function Confirmation({ tenant, fleet, action, now, close, done }: {
     "retry": [`Retry revision ${shown.to}?`, "Roll out again"],
     "undo": [`Undo revision ${shown.to}?`, `Roll back to revision ${shown.site_check?.last_good ?? shown.from}`],
   }[action];
-  const confirm: Confirm = (ready, write = () => control(base, action, shown)) => (
+  const confirm: Confirm = (ready, write) => (
     <div class="actions"><Button kind="main" work={() => work(write)} disabled={!ready || !!why}>{text}</Button></div>
   );
   return (
@@ -106,8 +107,8 @@ export function Confirmation({ tenant, fleet, action, now, close, done }: {
   );
 }
 
-/** Renders the button that performs an action. ready means that its effect is on the page. write replaces the plain command. */
-type Confirm = (ready: boolean, write?: () => Promise<Changed>) => ComponentChildren;
+/** Renders the button that performs an action. ready means that its effect is on the page. */
+type Confirm = (ready: boolean, write: () => Promise<Changed>) => ComponentChildren;
 
 function Rollback({ base, action, r, reached, confirm }: {
   base: string; action: Action; r: Rollout; reached?: number; confirm: Confirm;
@@ -118,7 +119,7 @@ function Rollback({ base, action, r, reached, confirm }: {
     return { effect, origins: await revisionOrigins(base, restoredBy(effect) + 1, r.to) };
   });
   const { effect, origins } = previewed.preview ?? {};
-  const write = action === "undo" ? () => undo(base, r, !!previewed.forced) : undefined;
+  const write = () => action === "undo" ? undo(base, r, !!previewed.forced) : control(base, action, r);
   const lead = effect && (
     <>
       <p>This restores <b>revision {restoredBy(effect)}</b> and reverts <b>{revisions(restoredBy(effect) + 1, r.to)}</b>. Endpoints and secrets are not rolled back.</p>
@@ -168,6 +169,13 @@ function Promotion({ base, r, full = false, confirm }: { base: string; r: Rollou
   const probe = useData<Diff>(probeUrl(base, r.from, r.to), { once: true }); // it can take seconds
   const isProbing = !probe.data && !probe.error;
   const preview = diff.data && withProbe(diff.data.preview, probe.data);
+  // An approval can wait on the page for hours, so the backends are probed once more.
+  const promote = async () => {
+    const now = probe.data && (await get<Diff>(probeUrl(base, r.from, r.to)));
+    if (isAccepted(now?.warnings ?? [], probe.data?.warnings ?? [])) return control(base, full ? "promote all" : "promote", r);
+    probe.reload();
+    throw new Error("Nothing was changed, because a new backend has failed since the preview. Review the warning.");
+  };
   const earlier = useData<RolloutList>(`${base}/rollouts`, { once: true });
   const all = r.steps.at(-1)!.proxies, next = r.steps[r.step];
   // After its first step, a rollout catches up with those that it has superseded.
@@ -189,7 +197,7 @@ function Promotion({ base, r, full = false, confirm }: { base: string; r: Rollou
     <>
       {r.state === "Paused" && !awaitsApproval(r) && <p class="trouble">The rollout {r.cause ? "has failed" : "is paused"}: {r.reason}</p>}
       <Trouble error={diff.error ?? earlier.error} />
-      <ChangeSummary lead={lead} origins={diff.data?.origins} preview={preview} decision={confirm(!!preview && !!overtaken && !isProbing)}>
+      <ChangeSummary lead={lead} origins={diff.data?.origins} preview={preview} decision={confirm(!!preview && !!overtaken && !isProbing, promote)}>
         {preview && isProbing && <p class="hint">Probing the new backends…</p>}
         {preview && probe.error && <p class="hint">Any new backends are unchecked: {probe.error.message}</p>}
       </ChangeSummary>
@@ -205,8 +213,10 @@ export function Approval({ base, r, operator, done }: { base: string; r: Rollout
   if (!awaitsApproval(r)) return <Trouble error={error} />;
   first.current ||= r.to;
   const known = reviewed || first.current;
-  const approve = () => control(base, "promote", r).then(() => setError(undefined), setError).then(done);
-  const confirm = (ready: boolean) => operator && <div class="actions"><Button kind="main" work={approve} disabled={!ready || known !== r.to}>Approve</Button></div>;
+  const approve = (write: () => Promise<Changed>) => write().then(() => setError(undefined), setError).then(done);
+  const confirm: Confirm = (ready, write) => operator && (
+    <div class="actions"><Button kind="main" work={() => approve(write)} disabled={!ready || known !== r.to}>Approve</Button></div>
+  );
   return (
     <section class="card approval" aria-label="Approval">
       <h3>Step {r.step} is waiting for approval</h3>

@@ -75,13 +75,15 @@ export const refusals: Record<string, Reason> = {
 /** The refusals that only the write itself gets, because they need probes or traffic. */
 export const probeRefusals = ["backend_unreachable", "protection_removed", "traffic_removed"];
 
-/** The findings that can refuse a write. Their text has measurements, which differ between attempts. */
-const measuredFindings = ["backend_unreachable", "backend_suspect", "traffic_removed"];
+const refusingFindings = [...probeRefusals, "backend_suspect"];
 
-/** Reports whether the user has accepted each finding that can refuse a write. Measured ones are only counted. */
+/** Identifies a finding. The text about a backend or about traffic ends with measurements, which vary. */
+function subjectOf({ code, detail }: FieldError): string {
+  return `${code} ${code === "protection_removed" ? detail : detail.split(/: |, which /)[0]}`;
+}
+
+/** Reports whether the user has accepted each finding that can refuse a write. */
 export function isAccepted(findings: FieldError[], accepted: FieldError[]): boolean {
-  const withCode = (all: FieldError[], code: string) => all.filter((finding) => finding.code === code);
-  const wasSeen = ({ detail }: FieldError) => accepted.some((seen) => seen.detail === detail);
-  const hasGrown = (code: string) => withCode(findings, code).length > withCode(accepted, code).length;
-  return withCode(findings, "protection_removed").every(wasSeen) && !measuredFindings.some(hasGrown);
+  const seen = new Set(accepted.map(subjectOf));
+  return findings.every((finding) => !refusingFindings.includes(finding.code ?? "") || seen.has(subjectOf(finding)));
 }

@@ -156,6 +156,8 @@ function RejectedLiveWrite({ write }: { write: LiveWrite }) {
   const { tenant, type, name } = write;
   const { data } = useData(path("tenants", tenant, type === "secret" ? "secrets" : type, name), {
     kinds: /^(proxy_(rejected|recovered)|(endpoints|secret)_(put|deleted))$/,
+    // Service discovery writes other endpoints all the time.
+    when: ({ kind, data }) => kind.startsWith("proxy_") || (data.service ?? data.name) === name,
     read: (url) => readLiveOutcome(write, url),
     busy: (outcome) => !!outcome.isPending, // a proxy that repeats a message causes no event
   });

@@ -59,7 +59,7 @@ function Nodes({ tenant }: { tenant: string }) {
           <li key={n.id} class={n.healthy ? "card" : "card attention"}>
             <p><a href={link(tenant, "cluster")}><b>{n.id}</b></a> {n.leader && <span class="tag">leader</span>} {n.role !== "voter" && <span class="tag">non-voter</span>}</p>
             <NodeState node={n} />
-            <small>{n.healthy || n.streams ? count(n.streams, "stream") : n.reason}{n.region && `, region ${n.region}`}{n.zone && `, zone ${n.zone}`}</small>
+            <small>{n.healthy ? count(n.streams, "stream") : n.reason}{n.region && `, region ${n.region}`}{n.zone && `, zone ${n.zone}`}</small>
           </li>
         ))}
       </ul>
