@@ -116,6 +116,17 @@ func TestConsoleNavigation(t *testing.T) {
 		b.showsLinks(false)
 		b.shows("h1:focus", "^Sites$")
 	}
+
+	t.Log("A navigation closes the menu even before the browser has painted it.")
+	b.does("open the menu and navigate", `{
+		document.querySelector(".menu-button").click();
+		queueMicrotask(() => { // after the menu's render
+			history.pushState(null, "", "#/default/fleets");
+			dispatchEvent(new HashChangeEvent("hashchange"));
+		});
+	} ""`)
+	b.hasTitle("Fleets")
+	b.showsLinks(false)
 }
 
 func TestConsoleSearch(t *testing.T) {

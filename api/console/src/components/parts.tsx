@@ -2,7 +2,7 @@
 import { Check, Copy } from "lucide-preact";
 import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
-import { useEffect, useId, useRef, useState } from "preact/hooks";
+import { useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Problem } from "../client/api";
 import { mayLeave, useUnsaved } from "../client/unsaved";
 import { Badge } from "./badge";
@@ -93,7 +93,7 @@ export function Panel({ title, dismiss = "Close", close, children }: {
   };
   const [hasInput, setHasInput] = useState(false);
   useUnsaved(hasInput);
-  useEffect(() => {
+  useLayoutEffect(() => {
     // The router has already asked about the input, and restored the address if the user stays.
     const onNavigation = (e: HashChangeEvent) => { if (hasInput && e.newURL === location.href) hide(); };
     addEventListener("hashchange", onNavigation);

@@ -1,6 +1,6 @@
 // The sidebar. In a narrow window it is a bar at the top, with a button that unfolds the rest.
 import { ExternalLink, LogOut, Menu, X } from "lucide-preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { path } from "../client/api";
 import { useData } from "../client/live";
 import { go, link } from "../client/route";
@@ -14,7 +14,8 @@ import { type Address, type Group, groups, isListed, pageOf } from "./pages";
 export function Sidebar({ address, user }: { address: Address; user: Whoami }) {
   const [open, setOpen] = useState(false);
   const toggle = useRef<HTMLButtonElement>(null);
-  useEffect(() => {
+  // A plain effect runs after the next paint, and would miss an event before it.
+  useLayoutEffect(() => {
     if (!open) return undefined;
     const close = () => setOpen(false);
     const closeOnEscape = (event: KeyboardEvent) => {
