@@ -74,7 +74,8 @@ func (s *visitedSite) awaitProxy() {
 	testkit.Eventually(s.t, "the proxy is synced", func() error { return s.synced("edge-0", s.edgeRevision()) })
 }
 
-// expectNoFailures sends requests until stop is called, and fails the test if one fails.
+// expectNoFailures sends requests until stop is called, and fails the test if one fails. Call stop
+// before the test returns, because that cancels the request in flight.
 func (s *visitedSite) expectNoFailures() (stop func()) {
 	stopped := make(chan struct{})
 	var visitor sync.WaitGroup
@@ -170,7 +171,8 @@ func TestDeadBackendIsRefusedByDefault(t *testing.T) {
 	t.Parallel()
 	s := startProbedSite(t)
 	s.ecpctl(0, "", "create", "fleet", "edge", "--site-check", "off")
-	s.expectNoFailures()
+	stopVisitor := s.expectNoFailures()
+	defer stopVisitor()
 	patch := func(host, target string) (status int, body string) {
 		site := `{"tls": {"mode": "none"}, "targets": ["` + target + `"]}`
 		req := httptest.NewRequestWithContext(t.Context(), http.MethodPatch,
