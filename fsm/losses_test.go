@@ -88,6 +88,33 @@ func TestHeldCanaryIsNotReplacedByTheLastProxy(t *testing.T) {
 	}
 }
 
+func TestReturnedMemberReplacesALostCanary(t *testing.T) {
+	t.Parallel()
+	m := inRegions(t, fsm.LevelReturnedMembers, []string{"us-1", "us-2", "us-3"}, &fsmpb.StrategyStep{Percent: 30})
+	m.change("2")
+	members := m.proxiesFor(2)
+	if len(members) != 2 {
+		t.Fatalf("the step has the members %v, want two", members)
+	}
+	canary := m.rollout().GetTrial().GetCanaries()[0]
+	other := members[1-slices.Index(members, canary)]
+	m.crashAndReturn(canary, 2)
+	m.cutOff(canary)
+	m.crashAndReturn(other, 2)
+
+	m.reportAway(canary, 30*time.Second)
+	m.wantReached(members...)
+	if successor := m.rollout().GetTrial().GetReplacement(); successor != other {
+		t.Fatalf("the successor is %q, want %q", successor, other)
+	}
+
+	m.cutOff(other)
+	m.reportAway(other, 30*time.Second)
+	if r := m.rolloutOf(2); r.GetCause() != fsmpb.Rollout_LOST {
+		t.Errorf("the second loss has not failed the rollout: %v", r)
+	}
+}
+
 func TestOnlyRestartsWithoutTheRevisionEndALoss(t *testing.T) {
 	t.Parallel()
 	m := rollingAt(t, fsm.LevelLosses, 5)
