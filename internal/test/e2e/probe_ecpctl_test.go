@@ -75,7 +75,7 @@ func (s *visitedSite) awaitProxy() {
 }
 
 // expectNoFailures sends requests until stop is called, and fails the test if one fails. Call stop
-// before the test returns, because that cancels the request in flight.
+// before the test returns, because the end of the test cancels the request in flight.
 func (s *visitedSite) expectNoFailures() (stop func()) {
 	stopped := make(chan struct{})
 	var visitor sync.WaitGroup
