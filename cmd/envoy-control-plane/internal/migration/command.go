@@ -138,6 +138,7 @@ seems to come from another backend.`,
 
 func convertCommand(m *migration) *cobra.Command {
 	var gatewayOnly bool
+	var service string
 	cmd := &cobra.Command{
 		Use:   "convert -f FILE|DIR|-",
 		Short: "Print the Gateway API documents that replace Ingresses",
@@ -147,6 +148,9 @@ prints no documents, and exits with code 1.
 
 Convert all Ingresses together, also after a change: one Ingress can change how the others on its
 host match. Apply the result with --prune, so that no earlier route remains.
+
+The Gateway keeps the restrictions of ingress-nginx's Service, such as an internal load balancer or
+source ranges. Some need an EnvoyProxy, which is printed too. If they are in doubt, the command fails.
 
 Fleets can also serve Ingresses directly. They then need only the output of --gateway-only, which has
 the settings of ingress-nginx's ConfigMap as annotations.`,
@@ -164,6 +168,9 @@ the settings of ingress-nginx's ConfigMap as annotations.`,
 			if err := m.failure(false); err != nil {
 				return err
 			}
+			if err := m.keepLoadBalancer(service, cmd.ErrOrStderr()); err != nil {
+				return err
+			}
 			if !gatewayOnly {
 				say(cmd.ErrOrStderr(), "warning: other implementations of the Gateway API ignore the annotation ecp.internal/settings, "+
 					"and may order regular expressions differently, which can bypass access control")
@@ -173,6 +180,7 @@ the settings of ingress-nginx's ConfigMap as annotations.`,
 	}
 	m.addFlags(cmd)
 	cmd.Flags().BoolVar(&gatewayOnly, "gateway-only", false, "print only a Gateway that serves the Ingresses directly")
+	cmd.Flags().StringVar(&service, "service", "", "`NAMESPACE/NAME` of the Service whose restrictions the Gateway keeps, or none (default: found by its labels)")
 	return cmd
 }
 

@@ -32,6 +32,8 @@ type input struct {
 	streams []*streamPorts
 	// serviceAnnotations has the same keys as services.
 	serviceAnnotations map[string]map[string]string
+	// allServices are in the order of the input.
+	allServices []*inputService
 	// configMaps and ingressClasses are those of all installations of ingress-nginx.
 	configMaps     []*corev1.ConfigMap
 	ingressClasses []metav1.ObjectMeta
@@ -206,6 +208,12 @@ func (in *input) addService(o *object, at manifest.Origin) error {
 	key := o.meta().Namespace + "/" + o.meta().Name
 	in.services[key] = &corev1.ServiceSpec{Type: spec.Type, ExternalName: spec.ExternalName, Ports: spec.Ports}
 	in.serviceAnnotations[key] = o.meta().Annotations
+
+	var pods struct{ Selector scalars }
+	_ = json.Unmarshal(o.Spec, &pods) // without a selector, the labels decide
+	in.allServices = append(in.allServices, &inputService{
+		ObjectMeta: o.meta(), kind: spec.Type, selector: pods.Selector.strings(), spec: o.Spec, origin: at,
+	})
 	return err
 }
 
