@@ -115,6 +115,27 @@ func TestReturnedMemberReplacesALostCanary(t *testing.T) {
 	}
 }
 
+func TestReturnedMemberExcusesNoOtherLoss(t *testing.T) {
+	t.Parallel()
+	m := inRegions(t, fsm.LevelReturnedMembers, []string{"us-1", "us-2", "us-3"}, &fsmpb.StrategyStep{Percent: 50})
+	m.change("2")
+	members := m.proxiesFor(2)
+	if len(members) != 3 {
+		t.Fatalf("the step has the members %v, want three", members)
+	}
+	for _, id := range members {
+		m.crashAndReturn(id, 2)
+	}
+	canary := m.rollout().GetTrial().GetCanaries()[0]
+	others := slices.DeleteFunc(members, func(id string) bool { return id == canary })
+	m.cutOff(canary, others[0])
+
+	m.reportAway(canary, 30*time.Second)
+	if r := m.rolloutOf(2); r.GetCause() != fsmpb.Rollout_LOST {
+		t.Errorf("two losses have not failed the rollout: %v", r)
+	}
+}
+
 func TestOnlyRestartsWithoutTheRevisionEndALoss(t *testing.T) {
 	t.Parallel()
 	m := rollingAt(t, fsm.LevelLosses, 5)
