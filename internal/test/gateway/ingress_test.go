@@ -89,7 +89,8 @@ listeners:
 	}
 	input, served := list("input.json", append(gateway, objects...)), list("gateway.json", gateway)
 	converted := func(args ...string) string {
-		return write("converted.yaml", []byte(output(t, filepath.Join(bin, "envoy-control-plane"), append([]string{"ingress", "convert", "-f", input}, args...)...)))
+		args = append([]string{"ingress", "convert", "-f", input, "--service", "none"}, args...) // a fleet has no load balancer
+		return write("converted.yaml", []byte(output(t, filepath.Join(bin, "envoy-control-plane"), args...)))
 	}
 	if convert {
 		served = converted()

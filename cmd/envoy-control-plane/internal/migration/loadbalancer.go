@@ -79,6 +79,13 @@ func (in *input) servicesOf(class string) (found []*inputService) {
 	return found
 }
 
+// isFromCluster reports whether the input has a running installation of ingress-nginx. Only the API
+// server sets the time of creation.
+func (in *input) isFromCluster() bool {
+	isStored := func(m metav1.ObjectMeta) bool { return !m.CreationTimestamp.IsZero() }
+	return in.ConfigMap != nil && isStored(in.ConfigMap.ObjectMeta) || slices.ContainsFunc(in.ingressClasses, isStored)
+}
+
 // selectServices returns the Services that the Gateway replaces. name is the value of --service.
 func (in *input) selectServices(name string, warnings io.Writer) (selected []*inputService, _ error) {
 	if name == noService {
@@ -103,8 +110,7 @@ func (in *input) selectServices(name string, warnings io.Writer) (selected []*in
 		}
 		problem := printable.Line("the input has no Service of ingress-nginx for the class " + class +
 			", so on Kubernetes, the Gateway's load balancer may be public; add that Service, or name it with --service NAMESPACE/NAME")
-		// Only the API server sets this time. Other input may be meant for a fleet outside Kubernetes.
-		if in.ConfigMap != nil && !in.ConfigMap.CreationTimestamp.IsZero() {
+		if in.isFromCluster() { // other input may be meant for a fleet outside Kubernetes
 			return nil, fmt.Errorf("%s, or accept that with --service %s", problem, noService)
 		}
 		say(warnings, "warning: %s", problem)

@@ -123,7 +123,10 @@ func TestLoadBalancerIsKept(t *testing.T) {
 }
 
 func TestLoadBalancerInDoubt(t *testing.T) {
-	fromCluster := strings.Replace(release("nginx", ""), "metadata: {", "metadata: {creationTimestamp: '2026-01-01T00:00:00Z', ", 1)
+	const stored = "metadata: {creationTimestamp: '2026-01-01T00:00:00Z', "
+	fromCluster := strings.Replace(release("nginx", ""), "metadata: {", stored, 1)
+	_, class := installation("ingress-nginx", "nginx", "ingress-nginx", "")
+	classFromCluster := strings.Replace(class, "metadata: {", stored, 1)
 	var many string
 	for i := range 17 {
 		many += fmt.Sprintf("service.beta.kubernetes.io/oci-load-balancer-subnet%d: x, ", i)
@@ -136,6 +139,8 @@ func TestLoadBalancerInDoubt(t *testing.T) {
 		"an existing balancer":  {exposed("service.beta.kubernetes.io/alibaba-cloud-loadbalancer-id: x", balanced), "", "loadbalancer-id"},
 		"a private address":     {exposed("", balanced+", loadBalancerIP: 10.0.0.5"), "", "ecp.internal/ignore=loadBalancerIP"},
 		"a private annotation":  {exposed("metallb.io/loadBalancerIPs: 10.0.0.5", balanced), "", "loadBalancerIPs"},
+		"private, with a class": {exposed("", balanced+", loadBalancerIP: 10.0.0.5, loadBalancerClass: metallb"), "", "=loadBalancerIP"},
+		"only a class":          {classFromCluster, "", "--service none"},
 		"two Services":          {exposed("", balanced) + nginxService("nginx", "-internal", azureInternal, balanced), "", "--service"},
 		"two classes":           {twoInstallations(), "--class nginx,office", "--service"},
 		"a cluster without one": {fromCluster, "", "--service none"},
@@ -157,6 +162,7 @@ func TestPublicLoadBalancer(t *testing.T) {
 	for name, c := range map[string]struct{ input, flags, warning string }{
 		"plain":             {exposed(metadata, balanced+", externalTrafficPolicy: Local"), "", ""},
 		"a public address":  {exposed("", balanced+", loadBalancerIP: 192.0.2.1"), "", ""},
+		"Google's status":   {exposed("networking.gke.io/target-pool: x", balanced), "", ""},
 		"open ranges":       {exposed("", balanced+", loadBalancerSourceRanges: [0.0.0.0/0]"), "", ""},
 		"two equal ones":    {exposed("", balanced) + nginxService("nginx", "-second", "", balanced), "", ""},
 		"the public class":  {twoInstallations(), "", ""},

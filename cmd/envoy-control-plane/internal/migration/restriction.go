@@ -39,6 +39,9 @@ var (
 		`^oci\.oraclecloud\.com/(load-balancer-type|oci-network-security-groups)$|` +
 		`^metallb\.(io|universe\.tf)/address-pool$`)
 
+	// placing matches those of the restricting annotations that select a network.
+	placing = regexp.MustCompile(`internal|private|scheme|subnet|vswitch|network-id|address-pool|(google\.com|gke\.io)/load-balancer-type`)
+
 	// sendsHeader matches the annotations that turn the PROXY protocol on.
 	sendsHeader = regexp.MustCompile(provider + `((enable-|uses-)?proxy-?protocol(-v[12])?)$`)
 
@@ -61,7 +64,7 @@ var (
 		`^([^/]*\.)?(kubectl\.kubernetes\.io|helm\.sh|argoproj\.io|fluxcd\.io|k14s\.io|cattle\.io|pulumi\.com|` +
 		`prometheus\.io|datadoghq\.com|linkerd\.io|ecp\.internal)/|` +
 		`^cloud\.google\.com/(neg|neg-status|l4-rbs)$|` +
-		`^(service\.kubernetes\.io|networking\.gke\.io)/(backend-service|healthcheck|firewall-rule.*|.*forwarding-rule.*|topology-.*)$|` +
+		`^(service\.kubernetes\.io|networking\.gke\.io)/(backend-service|target-pool|healthcheck|firewall-rule.*|.*forwarding-rule.*|topology-.*)$|` +
 		`^metallb\.(io|universe\.tf)/ip-allocated-from-pool$`)
 )
 
@@ -75,6 +78,16 @@ type restrictions struct {
 }
 
 func (r restrictions) isEmpty() bool { return len(r.annotations) == 0 && len(r.fields) == 0 }
+
+// selectsNetwork reports whether an annotation decides where the load balancer gets its address.
+func (r restrictions) selectsNetwork() bool {
+	for key := range r.annotations {
+		if placing.MatchString(string(key)) {
+			return true
+		}
+	}
+	return false
+}
 
 // readRestrictions fails if a setting of a Service is in doubt. own has the annotations that the user
 // has already given the Gateway. expectsHeader means that its listeners need the PROXY protocol.
@@ -125,7 +138,7 @@ func readRestrictions(s *inputService, own annotations, expectsHeader bool, warn
 		}
 	}
 	// A private address cannot be copied, but may be all that selects an internal network.
-	if r.isEmpty() {
+	if !r.selectsNetwork() {
 		unknown = append(unknown, private...)
 	}
 	if len(unknown) > 0 {
