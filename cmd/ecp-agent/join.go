@@ -191,7 +191,7 @@ func (j *joining) redeem(ctx context.Context) error {
 	case err == nil:
 		j.enrolment = agent.Enrolment{
 			Identity: response.Identity, Cluster: response.Cluster, Addresses: j.token.Addresses, TokenSHA256: hash,
-			Machine: machine,
+			Machine: machine, Moved: j.previous.MayBeClone(),
 		}
 	case strings.HasPrefix(string(code), "token_") && j.previous.TokenSHA256 == hash:
 		// Configuration management repeats the command long after the token has expired.

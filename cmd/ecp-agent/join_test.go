@@ -133,6 +133,45 @@ func TestClonedMachine(t *testing.T) {
 	m.expect(0, "Joined", join...)
 }
 
+// A clone may differ from its original in only one respect, as does a machine that was renamed.
+func TestLeaveOnPossibleClone(t *testing.T) {
+	for name, c := range map[string]struct {
+		changed    string
+		joinsAgain bool
+		removals   int
+	}{
+		"hostname":                 {changed: "hostname"},
+		"machine ID":               {changed: "id"},
+		"hardware":                 {changed: "hardware"},
+		"hostname, then a join":    {changed: "hostname", joinsAgain: true},
+		"nothing":                  {removals: 1},
+		"nothing, and then a join": {joinsAgain: true, removals: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			node, m := newFakeNode(t), newMachine(t)
+			join := m.joinArgs(node.token.Encode())
+			m.expect(0, "Joined", join...)
+			if c.changed != "" {
+				var enrolment map[string]any
+				must(0, json.Unmarshal(must(os.ReadFile(m.data("private/enrolment.json"))), &enrolment))
+				enrolment["machine"].(map[string]any)[c.changed] = "other"
+				m.write("data/private/enrolment.json", string(must(json.Marshal(enrolment))))
+			}
+			if c.joinsAgain {
+				m.expect(0, "already joined", join...)
+				m.expect(0, "already joined", join...)
+			}
+			m.expect(0, "Erased the keys", "leave")
+			if n := node.count(agentapi.PathLeave); n != c.removals {
+				t.Errorf("leave sent %d removals, want %d", n, c.removals)
+			}
+			if advises := strings.Contains(m.output.String(), "agents remove edge-1"); advises != (c.removals == 0) {
+				t.Errorf("after %d removals, the output is:\n%s", c.removals, m.output.String())
+			}
+		})
+	}
+}
+
 func TestRepeatedJoinKeepsComments(t *testing.T) {
 	node, m := newFakeNode(t), newMachine(t)
 	m.expect(0, "Wrote", m.joinArgs(node.token.Encode())...)

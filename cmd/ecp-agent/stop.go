@@ -83,8 +83,8 @@ func (a *app) leaveCommand() *cobra.Command {
 		Long: `Drain and stop Envoy as "ecp-agent stop" does, remove the machine from the cluster, and erase its
 keys, cache and configuration. Joining again needs a new token.
 
-If the control plane is unreachable, the machine is still erased, and the command prints how to remove
-its record.`,
+If the control plane is unreachable, or the machine may be a clone of the one that joined, the machine
+is only erased, and the command prints how to remove its record.`,
 		Example: "  sudo ecp-agent leave",
 	}
 	return a.withStoppedEnvoy(cmd, a.leave)
@@ -172,8 +172,11 @@ func (a *app) stopEnvoy(ctx context.Context, c config.Config, layout config.Layo
 // leave deregisters and erases a machine whose Envoy has stopped.
 func (a *app) leave(ctx context.Context, layout config.Layout) error {
 	e, err := agent.LoadEnrolment(layout)
-	id, clone := e.Identity, e.CheckClone() != nil
-	if err == nil && !clone {
+	id := e.Identity
+	clone := e.CheckClone() != nil
+	// A removal is permanent and would cut off the original, whereas a leftover record is easy to remove.
+	unsure := !clone && e.MayBeClone()
+	if err == nil && !clone && !unsure {
 		err = deregister(ctx, e, layout)
 	}
 	switch {
@@ -181,6 +184,9 @@ func (a *app) leave(ctx context.Context, layout config.Layout) error {
 		return errors.New("interrupted; Envoy is stopped, but nothing was erased")
 	case clone:
 		a.say("This machine is a clone of %s, which stays in the fleet as %s.", e.Machine.Hostname, id.ID)
+	case unsure:
+		a.say("The hostname, machine ID or hardware has changed since the join, so this machine may be a clone. "+
+			"If it is, do not remove %s, which the original still uses.", id.ID)
 	case err == nil:
 		a.say("Removed %s from fleet %s.", id.ID, fleetName(id.Tenant, id.Fleet))
 	default:
@@ -189,7 +195,7 @@ func (a *app) leave(ctx context.Context, layout config.Layout) error {
 	if err := a.erase(ctx, layout); err != nil {
 		return fmt.Errorf("%w\nSome files were not erased. Fix the problem, and run the same command again", err)
 	}
-	if err != nil {
+	if err != nil || unsure {
 		a.say(`The cluster still has a record of this machine. To remove it, run: ecpctl --tenant %s agents remove %s -m "left"`,
 			cmp.Or(id.Tenant, "TENANT"), wire.ShellWord(cmp.Or(id.ID, "ID")))
 	}

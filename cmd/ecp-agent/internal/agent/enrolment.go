@@ -34,6 +34,8 @@ type Enrolment struct {
 	TokenSHA256 string `json:"token_sha256,omitempty"`
 	// Machine is the machine that joined.
 	Machine Machine `json:"machine,omitzero"`
+	// Moved is set once a repeated join has replaced Machine with a different one.
+	Moved bool `json:"moved,omitempty"`
 }
 
 // Machine tells a machine from its clones, which have the same key.
@@ -41,13 +43,26 @@ type Machine struct {
 	Hostname string `json:"hostname"`
 	// ID is the content of /etc/machine-id.
 	ID string `json:"id,omitempty"`
+	// Hardware is the SMBIOS UUID, which a hypervisor changes even if a clone's disk is identical.
+	Hardware string `json:"hardware,omitempty"`
 }
 
 // ThisMachine describes the local machine.
 func ThisMachine() Machine {
 	hostname, _ := os.Hostname()            // Without one, the nodes ask for an ID.
 	id, _ := os.ReadFile("/etc/machine-id") // Without one, clones go unnoticed.
-	return Machine{Hostname: hostname, ID: strings.TrimSpace(string(id))}
+	// Only root can read the UUID, and not every machine has one.
+	hardware, _ := os.ReadFile("/sys/class/dmi/id/product_uuid")
+	return Machine{Hostname: hostname, ID: strings.TrimSpace(string(id)), Hardware: strings.TrimSpace(string(hardware))}
+}
+
+// MayBeClone reports whether this machine differs in any way from the one that joined. That is too
+// little evidence to refuse a command, but another machine may then depend on the same enrolment.
+func (e Enrolment) MayBeClone() bool {
+	differs := func(recorded, current string) bool { return recorded != "" && recorded != current }
+	was, now := e.Machine, ThisMachine()
+	changed := differs(was.Hostname, now.Hostname) || differs(was.ID, now.ID) || differs(was.Hardware, now.Hardware)
+	return changed || e.Moved
 }
 
 // CheckClone returns an error if another machine made the enrolment. Both the hostname and the
