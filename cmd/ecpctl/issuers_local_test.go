@@ -19,7 +19,10 @@ func TestLocalIssuer(t *testing.T) {
 	issuers("get", "home", "--root").exits(cli.ExitDone).prints("-----BEGIN CERTIFICATE-----\n")
 	issuers("put", "le", "--accept-terms").exits(cli.ExitDone)
 	issuers("get", "le", "--root").exits(cli.ExitUsage).complains("uses ACME")
-	issuers("delete", "home").exits(cli.ExitDone).prints("issuer home deleted").complains("trust stores")
+	issuers("delete", "le").exits(cli.ExitDone)
+	issuers("delete", "home").exits(cli.ExitFailed).complains("destroys the key", "--yes")
+	issuers("get", "home", "--root").exits(cli.ExitDone)
+	issuers("delete", "home", "--yes").exits(cli.ExitDone).prints("issuer home deleted").complains("trust stores")
 }
 
 func TestMisspelledLocalIssuerCreatesNoACMEIssuer(t *testing.T) {

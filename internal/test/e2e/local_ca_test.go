@@ -28,7 +28,7 @@ func TestLocalCA(t *testing.T) {
 	}
 	backup := filepath.Join(dir, "backup")
 	c.ecpctl(0, "", "backup", backup)
-	c.ecpctl(0, "", "issuers", "delete", "home")
+	c.ecpctl(0, "", "issuers", "delete", "home", "--yes")
 	c.ecpctl(0, "", "issuers", "put", "home", "--local", "home.arpa,localhost") // with another root
 	if err := says("destroys the local CA default/home")(c.ecpctl(0, "", "restore", backup, "--yes")); err != nil {
 		t.Error(err)

@@ -178,11 +178,13 @@ func issuerRows(t *cli.Table, items ...wire.Issuer) {
 }
 
 func issuersDelete(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	var yes bool
+	cmd := &cobra.Command{
 		Use:   "delete NAME",
 		Short: "Delete an issuer that no certificate uses",
-		Long: `Delete an issuer that no certificate uses. Deleting a local CA destroys its key, so on a terminal
-the command asks first. A new CA with the same name has another root, which clients must install.`,
+		Long: `Delete an issuer that no certificate uses. Deleting a local CA destroys its key, so the command
+asks first, and a script needs --yes. A new CA with the same name has another root, which clients
+must install.`,
 		Example:           `  ecpctl issuers delete trial`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.CompleteArgs(1, env.Remote(cli.IssuerNames)),
@@ -192,7 +194,7 @@ the command asks first. A new CA with the same name has another root, which clie
 				return err
 			}
 			isLocal := err == nil && x.Local != nil
-			if isLocal {
+			if isLocal && !yes {
 				if err := confirmDeletion(cmd.Context(), env, x); err != nil {
 					return err
 				}
@@ -208,6 +210,8 @@ the command asks first. A new CA with the same name has another root, which clie
 			return env.ShowDeleted("issuer "+args[0], d, err)
 		}),
 	}
+	cmd.Flags().BoolVar(&yes, "yes", false, "delete a local CA without asking")
+	return cmd
 }
 
 func issuersRotate(env *cli.Env) *cobra.Command {

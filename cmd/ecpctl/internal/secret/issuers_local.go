@@ -45,17 +45,18 @@ func RootCommand(env *cli.Env, issuer string) string {
 // confirmTimeout is how long a person has to confirm the deletion of a local CA.
 const confirmTimeout = 2 * time.Minute
 
-// confirmDeletion asks a person, but not a script, before a local CA is deleted.
+// confirmDeletion asks before a local CA is deleted. Without a terminal, the answer is no.
 func confirmDeletion(ctx context.Context, env *cli.Env, x *wire.Issuer) error {
-	if !env.IsInteractive() {
-		return nil
-	}
 	env.Note("This destroys the key of the local CA for %s. Only a backup can bring it back.", cli.Clean(strings.Join(x.Local.Domains, ", ")))
 	answer, err := env.Confirm(ctx, "Delete it?", confirmTimeout)
-	if err == nil && answer != cli.Yes {
-		return fmt.Errorf("issuer %s was not deleted, because you did not confirm it", x.Name)
+	if err != nil || answer == cli.Yes {
+		return err
 	}
-	return err
+	refusal := fmt.Errorf("issuer %s was not deleted, because you did not confirm it", x.Name)
+	if answer == cli.Unanswered {
+		return cli.WithHint(refusal, "To confirm it, run the command again with --yes.")
+	}
+	return refusal
 }
 
 func issuersGet(env *cli.Env, list *cobra.Command) *cobra.Command {
