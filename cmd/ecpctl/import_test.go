@@ -120,10 +120,8 @@ func TestImportValidatesBeforeWriting(t *testing.T) {
 	}
 }
 
-func TestImportStrict(t *testing.T) {
-	t.Parallel()
-	s, _ := startAPI(t, "")
-	const failsOpen = `static_resources:
+// failsOpen has a v2 authorization filter that allows requests while its server is unavailable.
+const failsOpen = `static_resources:
   clusters: [{name: app}]
   listeners:
   - name: http
@@ -138,6 +136,30 @@ func TestImportStrict(t *testing.T) {
           - {name: envoy.ext_authz, config: {failure_mode_allow: true, grpc_service: {envoy_grpc: {cluster_name: app}}}}
           - {name: envoy.router}
 `
-	ecpctl(t, s, failsOpen, "import", "-", "--fleet", "edge", "--strict").exits(cli.ExitFailed).complains("nothing was written: there is 1 warning")
-	ecpctl(t, s, failsOpen, "import", "-", "--fleet", "edge").exits(cli.ExitDone).prints("fleet edge created").complains("fails open")
+
+func TestImportStrict(t *testing.T) {
+	t.Parallel()
+	s, _ := startAPI(t, "")
+	ecpctl(t, s, failsOpen, "import", "-", "--fleet", "edge", "--force", "--strict").exits(cli.ExitFailed).
+		complains("nothing was written: there is 1 warning")
+	ecpctl(t, s, failsOpen, "import", "-", "--fleet", "edge", "--force").exits(cli.ExitDone).
+		prints("fleet edge created").complains("fails open")
+}
+
+func TestImportRefusesAuthorizationThatMayFailOpen(t *testing.T) {
+	t.Parallel()
+	s, _ := startAPI(t, "")
+	for _, flag := range []string{"--dry-run=false", "--dry-run"} {
+		ecpctl(t, s, failsOpen, "import", "-", "--fleet", "edge", flag).exits(cli.ExitFailed).
+			complains("nothing was imported", `"app"`, "transport_api_version: V3", "--force")
+	}
+	ecpctl(t, s, "", "get", "fleets").exits(cli.ExitDone).omits("edge")
+
+	for fleet, setting := range map[string]string{
+		"closed":   "failure_mode_allow: false",
+		"upgraded": "failure_mode_allow: true, transport_api_version: V3",
+	} {
+		file := strings.Replace(failsOpen, "failure_mode_allow: true", setting, 1)
+		ecpctl(t, s, file, "import", "-", "--fleet", fleet).exits(cli.ExitDone).withholds("fails open")
+	}
 }

@@ -22,6 +22,7 @@ func (i *Importer) Finish() (*Imported, error) {
 	out := &Imported{
 		Bootstrap: i.ownBootstrap(), BootstrapFile: i.bootstrapFile,
 		Problems: slices.Concat(t.problems, i.checkStaticClusters()),
+		FailOpen: slices.Compact(slices.Sorted(slices.Values(t.failOpen))),
 	}
 	i.nameListeners()
 	for _, m := range i.all {

@@ -36,6 +36,9 @@ type Imported struct {
 	BootstrapFile int
 	// Problems are settings that Envoy rejects and that cannot be translated.
 	Problems []Problem
+	// FailOpen names the authorization servers, sorted, that Envoy called with the v2 API and whose
+	// filters allow every request unless the server also implements v3.
+	FailOpen []string
 }
 
 // Problem is a setting that must be fixed in the input.

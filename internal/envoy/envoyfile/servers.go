@@ -56,6 +56,7 @@ func (t *translator) requireV3(message string, o object) {
 		t.note("translated: transport_api_version is now V3, so server %q must implement %s", server, service.api)
 		switch {
 		case service.api == authorizationAPI && isTrue(o.field("failure_mode_allow")):
+			t.failOpen = append(t.failOpen, server)
 			t.note("warning: %s: ext_authz fails open (failure_mode_allow): if server %q implements only the v2 API, "+
 				"all requests are allowed unchecked; upgrade the server first", t.at.Resource, server)
 		case service.api == rateLimitAPI && !isTrue(o.field("failure_mode_deny")):

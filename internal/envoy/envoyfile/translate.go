@@ -25,6 +25,7 @@ type translator struct {
 
 	old      bool           // the input uses the v2 API somewhere
 	changes  map[string]int // counts by remark
+	failOpen []string       // see Imported.FailOpen
 	problems []Problem
 	errs     []error
 }

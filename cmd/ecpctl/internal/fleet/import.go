@@ -36,9 +36,9 @@ importing overwrites any with the same names. Afterwards, use "ecpctl get resour
 configuration for version control.
 
 After a conversion from v2, the gRPC servers that Envoy calls must implement the v3 API. The command
-lists these servers, and warns if a filter would let requests through unchecked until its server is
-upgraded. Nothing is written if a setting has no v3 equivalent, if RE2 rejects a regular expression
-or, with --bootstrap, if the new bootstrap would be invalid.
+lists these servers, and warns about rate limits that fail open. An ext_authz filter that fails open
+needs "transport_api_version: V3" in the input, or --force. Nothing is written if a setting has no v3
+equivalent, if RE2 rejects a regular expression or, with --bootstrap, if the new bootstrap would be invalid.
 
 With --bootstrap, the command also writes a bootstrap that connects the Envoy to the fleet and keeps
 its admin port, stats, tracing and the clusters that they refer to. Stop the old Envoy before you
@@ -124,6 +124,9 @@ func loadImport(
 	docs, err := importFrom(env, files, m)
 	if err == nil {
 		err = checkImport(ctx, env, c, f.Fleet, files, m)
+	}
+	if err == nil && !f.Force {
+		err = checkFailsClosed(m.found)
 	}
 	if err == nil && m.out != "" {
 		err = prepareBootstrap(ctx, env, f.Fleet, m)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"net/http"
 	"os"
@@ -43,6 +44,18 @@ func checkImport(ctx context.Context, env *cli.Env, c *client.Client, fleet stri
 		fatal = append(fatal, inBootstrap...)
 	}
 	return proxy.ListErrors("nothing was imported, because Envoy would reject the result; fix the input and import it again", fatal)
+}
+
+// checkFailsClosed refuses a conversion from v2 that may switch off authorization. Only the user knows
+// which API a server implements.
+func checkFailsClosed(found *envoyfile.Imported) error {
+	if len(found.FailOpen) == 0 {
+		return nil
+	}
+	err := fmt.Errorf("nothing was imported, because ext_authz would allow every request if server %q implements only the v2 API",
+		found.FailOpen[0])
+	return cli.WithHint(err, `Once the server implements v3, set "transport_api_version: V3" in its filter, or add --force. `+
+		"To deny requests while the server fails, remove failure_mode_allow.")
 }
 
 // validateBootstrap returns the validation errors in a bootstrap. ecpctl does not link Envoy's
