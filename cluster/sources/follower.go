@@ -153,6 +153,7 @@ func (f *follower) tell(answers ...registry.Answer) {
 		}
 		a.Excluded = slices.SortedFunc(slices.Values(a.Excluded), netip.AddrPort.Compare)
 		a.Unhealthy = slices.SortedFunc(slices.Values(a.Unhealthy), netip.AddrPort.Compare)
+		a.Unverified = slices.SortedFunc(slices.Values(a.Unverified), netip.AddrPort.Compare)
 		a.Notes = slices.Compact(slices.Sorted(slices.Values(a.Notes)))
 		old, known := f.answers[a.Service]
 		if known && sameAnswer(old, a) || fsm.Follows(f.spec, a.Service) == nil {
@@ -176,7 +177,7 @@ func (f *follower) mark(service string) {
 func sameAnswer(a, b registry.Answer) bool {
 	return slices.Equal(a.Endpoints, b.Endpoints) && textOf(a.Err) == textOf(b.Err) && a.Late == b.Late &&
 		slices.Equal(a.Excluded, b.Excluded) && slices.Equal(a.Unhealthy, b.Unhealthy) &&
-		a.Unavailable == b.Unavailable && slices.Equal(a.Notes, b.Notes)
+		slices.Equal(a.Unverified, b.Unverified) && a.Unavailable == b.Unavailable && slices.Equal(a.Notes, b.Notes)
 }
 
 func textOf(err error) string {

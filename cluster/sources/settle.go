@@ -31,6 +31,9 @@ func (f *follower) settle(ctx context.Context) (proposed bool, err error) {
 		}
 	}
 	answers, failure, complete, since := f.take(row)
+	for i, a := range answers {
+		answers[i] = withholdUnverified(a, f.stored[a.Service])
+	}
 	now := time.Now()
 	services := map[string]*fsmpb.SourceServiceStatus{}
 	for _, s := range row.GetStatus().GetServices() {

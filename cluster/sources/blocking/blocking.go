@@ -78,6 +78,8 @@ type Instance struct {
 	Excluded bool
 	// Unhealthy means that the instance does not pass its checks.
 	Unhealthy bool
+	// Unverified means that the instance's checks have never been readable.
+	Unverified bool
 }
 
 // Registry is a server with blocking queries.
@@ -256,7 +258,10 @@ func (r *Registry) ask(ctx context.Context, w *watch, last answer) (now answer, 
 	all := make([]entries.Entry, len(instances))
 	for i, x := range instances {
 		port := cmp.Or(w.GetPort(), strconv.Itoa(x.Port))
-		all[i] = entries.Entry{Endpoint: x.Endpoint, Host: x.Host, Port: port, Excluded: x.Excluded, Unhealthy: x.Unhealthy}
+		all[i] = entries.Entry{
+			Endpoint: x.Endpoint, Host: x.Host, Port: port,
+			Excluded: x.Excluded, Unhealthy: x.Unhealthy, Unverified: x.Unverified,
+		}
 		if _, err := netip.ParseAddr(x.Host); err != nil {
 			now.wait = min(now.wait, maxNameWait)
 		}

@@ -32,12 +32,13 @@ const (
 // check is the last known health of an instance.
 type check struct {
 	health Health
+	known  bool      // some read has succeeded
 	err    error     // why the last read failed
 	due    time.Time // when to read again; zero if it was never read
 }
 
 // markUnhealthy marks the instances whose checks do not pass, and returns when to call it again. If
-// the checks of an instance cannot be read, their last result stands; without one, it is published.
+// the checks of an instance cannot be read, their last result stands; without one, it is unverified.
 func (r *Registry) markUnhealthy(ctx context.Context, w *watch, all []Instance) (notes []string, wait time.Duration) {
 	last, checks, seen := w.checks, map[string]check{}, map[string]bool{}
 	var mu sync.Mutex
@@ -65,7 +66,9 @@ func (r *Registry) markUnhealthy(ctx context.Context, w *watch, all []Instance) 
 		}
 	}
 	for i, x := range all {
-		all[i].Unhealthy = checks[x.ID].health > Passing
+		c := checks[x.ID]
+		all[i].Unhealthy = c.health > Passing
+		all[i].Unverified = c.err != nil && !c.known
 	}
 	return notes, wait
 }
@@ -96,5 +99,5 @@ func (r *Registry) refresh(ctx context.Context, w *watch, x Instance, last check
 	case health == Unchecked && last.health == Unchecked && last.err == nil && !last.due.IsZero():
 		every = maxWait
 	}
-	return check{health, err, time.Now().Add(every)}
+	return check{health: health, known: last.known || err == nil, err: err, due: time.Now().Add(every)}
 }

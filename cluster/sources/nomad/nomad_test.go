@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 
 	"github.com/org/envoy-control-plane/cluster/sources/nomad"
@@ -48,6 +49,27 @@ func TestUnreadableChecks(t *testing.T) {
 	found := registrytest.Follow(t, nomad.Open, spec, nil)
 	found.Until("web", "10.0.0.1:80, 10.0.0.2:80")
 	found.UntilMentions("web", "health checks cannot be read, so failing instances may get traffic (the server returned 403 Forbidden)")
+	found.UntilMentions("web", "unverified [10.0.0.1:80]")
+}
+
+func TestChecksThatBecomeUnreadable(t *testing.T) {
+	t.Parallel()
+	var read atomic.Bool
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Path == "/v1/service/web":
+			_, _ = fmt.Fprint(w, `[{"Address": "10.0.0.1", "Port": 80, "AllocID": "a"}]`)
+		case r.URL.Path == "/v1/client/allocation/a/checks" && !read.Swap(true):
+			_, _ = fmt.Fprint(w, `{"1": {"Service": "web", "Status": "success"}}`)
+		default:
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	}))
+	t.Cleanup(server.Close)
+	spec := &fsmpb.SourceSpec{Address: server.URL, Services: []*fsmpb.SourceService{{Name: "web"}}}
+	found := registrytest.Follow(t, nomad.Open, spec, nil)
+	found.UntilMentions("web", "500 Internal Server Error)] excluded [] unverified []")
+	found.Until("web", "10.0.0.1:80")
 }
 
 func TestRegistrationWithoutAllocation(t *testing.T) {

@@ -43,6 +43,8 @@ type Answer struct {
 	// Unhealthy lists addresses that belong to the service but do not pass their checks. Another
 	// service must not retain them.
 	Unhealthy []netip.AddrPort
+	// Unverified lists those of Endpoints whose checks the registry has never been able to read.
+	Unverified []netip.AddrPort
 	// Unavailable means that the registry explicitly marks the whole service as out of service.
 	Unavailable bool
 	// Notes name entries that were skipped or could not be checked. They are stored in the status, so

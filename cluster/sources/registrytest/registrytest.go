@@ -96,13 +96,15 @@ func (f *Follower) Until(service, want string) {
 	})
 }
 
-// UntilMentions waits until the notes or excluded addresses of a service's latest result contain a text.
+// UntilMentions waits until a service's latest result has a text in its notes, or in its excluded or
+// unverified addresses.
 func (f *Follower) UntilMentions(service, want string) {
 	f.t.Helper()
 	testkit.Eventually(f.t, service, func() error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if got := fmt.Sprint(f.answers[service].Notes, " excluded ", f.answers[service].Excluded); !strings.Contains(got, want) {
+		a := f.answers[service]
+		if got := fmt.Sprint(a.Notes, " excluded ", a.Excluded, " unverified ", a.Unverified); !strings.Contains(got, want) {
 			return fmt.Errorf("%q does not mention %q", got, want)
 		}
 		return nil

@@ -21,6 +21,8 @@ type Entry struct {
 	Excluded bool
 	// Unhealthy means that the instance does not pass its checks.
 	Unhealthy bool
+	// Unverified means that the instance's checks have never been readable.
+	Unverified bool
 }
 
 // Hosts returns the hosts that must be looked up for some entries.
@@ -71,6 +73,9 @@ func (r *Resolver) Resolve(service string, all []Entry, lookups map[string]regis
 				out.Unhealthy = append(out.Unhealthy, e.Address)
 			default:
 				out.Endpoints = append(out.Endpoints, e.Endpoint)
+				if e.Unverified {
+					out.Unverified = append(out.Unverified, e.Address)
+				}
 			}
 		}
 	}
