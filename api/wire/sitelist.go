@@ -29,6 +29,8 @@ type Site struct {
 	URLs   []string `json:"urls"`
 	// Protection names the kinds of access control that any of the site's routes enables.
 	Protection []string `json:"protection"`
+	// PartialProtection has the items of Protection that one of the routes that forward lacks.
+	PartialProtection []string `json:"partial_protection,omitempty"`
 	// Policies are the IDs of the policies that apply to any of the site's routes.
 	Policies []string `json:"policies,omitempty"`
 	// Backends are the first of the site's clusters. MoreBackends counts the rest.

@@ -72,3 +72,18 @@ func TestSitesGiveACauseOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestSitesMarkPartialProtection(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(t)
+	for host, c := range map[string]struct{ flags, want string }{
+		"login.test":   {"--basic-auth-user ann --allow 10.0.0.0/8 --rate-limit 5/s", "allow_list,basic_auth,rate_limit"},
+		"auth.test":    {"--auth-url http://10.0.0.9:4180/oauth2/auth", "ext_auth"},
+		"forward.test": {"--forward-auth http://10.0.0.9:9091/check", "ext_auth"},
+		"public.test":  {"--basic-auth-user ann --allow 10.0.0.0/8 --public /hooks", "allow_list,basic_auth(partial)"},
+	} {
+		p.run("", "expose "+host+" 10.0.0.5:80 --fleet edge --accept-terms "+c.flags).exits(cli.ExitDone)
+		p.run("", "sites "+host).exits(cli.ExitDone).prints(" " + c.want + "\n")
+		p.run("", "sites --search "+host).exits(cli.ExitDone).prints(" " + c.want + " ")
+	}
+}

@@ -326,7 +326,7 @@ func (s *Service) troubledFleets(st *fsm.State, fleets []*siteFleet) (troubled [
 func (s *Service) siteJSON(c *rest.Call, st *fsm.State, f *siteFleet, site *explain.Site, detailed bool) *wire.Site {
 	out := &wire.Site{
 		Host: site.Host, Fleet: f.GetName(), Source: wire.SiteFromRaw, URLs: site.URLs, Protection: site.Protection,
-		Policies:    site.Policies,
+		PartialProtection: site.PartialProtection, Policies: site.Policies,
 		Certificate: siteCertificate(st, f.Fleet, site.Secrets), Traffic: f.live.Site(site),
 	}
 	if site.Generated {

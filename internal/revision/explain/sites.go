@@ -40,6 +40,8 @@ type Site struct {
 	// Generated is set if documents generated one of the virtual hosts.
 	Generated                                     bool
 	URLs, Protection, Policies, Clusters, Secrets []string
+	// PartialProtection has the items of Protection that one of the routes that forward lacks.
+	PartialProtection []string
 	// Credentials are the secrets with the site's passwords and API keys.
 	Credentials []string
 	// RouteSources are the documents and raw resources with the site's routes, named as in
@@ -72,6 +74,8 @@ type Site struct {
 	bytes int
 	// share is the site's part of the route map.
 	share mapShare
+	// coverage is the protection of the site's routes, until finish has derived the exported fields.
+	coverage coverage
 	// otherURLs do not forward requests. They are usually redirects to one of URLs.
 	otherURLs, otherRouteConfigs []string
 	// clientCAs has an item for each of Listeners, and otherClientCAs for each of OtherListeners. The item
@@ -176,10 +180,10 @@ func (l *SiteList) markShared() {
 
 // addSites adds a virtual host to the site of each of its domains.
 func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, source revision.Host) {
-	protection := map[*gate][]string{}
+	protection := map[*gate]*coverage{}
 	for _, domain := range v.GetDomains() {
 		if g := in.gateOf(names.Site(domain)); g != nil {
-			protection[g] = slices.Clip(g.protection)
+			protection[g] = &coverage{some: slices.Clip(g.protection)}
 		}
 	}
 	x := &exchange{evaluation: m.evaluation(), config: config, host: v}
@@ -197,7 +201,8 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, sourc
 			if m.charge(1+len(g.filters)) != nil {
 				return
 			}
-			protection[g] = addPolicyProtection(x.addProtection(found, g.filters), described)
+			own := addPolicyProtection(x.addProtection(slices.Clip(g.protection), g.filters), described)
+			found.add(coverage{some: own, all: own, forwards: route.GetRoute() != nil})
 		}
 		for _, id := range described.Policies {
 			policies[id], cost = true, cost+len(id)
@@ -240,7 +245,7 @@ func (m *mapper) addSites(in *entrance, config routeConfig, v virtualHost, sourc
 		site.Credentials = slices.AppendSeq(site.Credentials, maps.Keys(credentials))
 		site.RouteSources = slices.AppendSeq(site.RouteSources, maps.Keys(sources))
 		if g := in.gateOf(names.Site(domain)); g != nil {
-			site.addGate(in, config.GetName(), g, protection[g], forwards)
+			site.addGate(in, config.GetName(), g, *protection[g], forwards)
 			m.findRedirectLoop(site, in, outlines)
 		}
 	}
@@ -260,8 +265,10 @@ func routeSource(config routeConfig, host revision.Host, route *routev3.Route) s
 	return ""
 }
 
-func (s *Site) addGate(in *entrance, routeConfig string, g *gate, protection []string, forwards bool) {
-	s.Protection, s.Secrets = append(s.Protection, protection...), append(s.Secrets, g.secrets...)
+func (s *Site) addGate(in *entrance, routeConfig string, g *gate, protection coverage, forwards bool) {
+	protection.forwards = protection.forwards && forwards
+	s.coverage.add(protection)
+	s.Secrets = append(s.Secrets, g.secrets...)
 	urls := &s.otherURLs
 	if forwards {
 		urls, s.Logged = &s.URLs, s.Logged && g.logged
@@ -344,6 +351,9 @@ func (s *Site) finish() {
 		s.clientCAs = s.otherClientCAs
 		s.RouteConfigs = s.otherRouteConfigs
 	}
+	s.Protection = s.coverage.some
+	s.PartialProtection = s.coverage.partial()
+	s.coverage = coverage{}
 	for _, list := range []*[]string{&s.URLs, &s.Protection, &s.Policies, &s.Credentials, &s.Clusters, &s.Secrets, &s.Statistics} {
 		slices.Sort(*list)
 		*list = append([]string{}, slices.Compact(*list)...)

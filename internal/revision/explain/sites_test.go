@@ -20,6 +20,10 @@ func TestSites(t *testing.T) {
 		return fmt.Sprintf(`{name: %s, domains: [%[1]s], routes: [{match: {path: /x}, route: {cluster: web}, `+
 			`typed_per_filter_config: {%s: %s}}]}`, host, filter, config)
 	}
+	exempting := func(host, action string) string {
+		return fmt.Sprintf(`{name: %s, domains: [%[1]s], routes: [{match: {path: /x}, %s, typed_per_filter_config: {authz: %s}}, %s]}`,
+			host, action, typed("extensions.filters.http.ext_authz.v3.ExtAuthzPerRoute", "disabled: true"), toWeb)
+	}
 	const rbac, limit = "extensions.filters.http.rbac.v3.RBACPerRoute", "http.local_ratelimit.v3.LocalRateLimit"
 	mutualTLS := strings.Replace(terminateTLS, "common_tls_context", "require_client_certificate: true, common_tls_context", 1)
 	for name, c := range map[string]struct{ resources, want []string }{
@@ -50,6 +54,24 @@ func TestSites(t *testing.T) {
 				"c.test [] [] [] 1 rules []",
 			},
 		},
+		"a listener without the filter": {
+			[]string{
+				main(`{name: s, domains: [a.test], routes: [` + toWeb + `]}`),
+				listenerAt("a", "0.0.0.0", 8080, "filter_chains: [{"+manager(rds)+"}]"),
+				onPort80(filtered(filter("authz", "http.ext_authz.v3.ExtAuthz", ""))),
+			},
+			[]string{"a.test [http://a.test/ http://a.test:8080/] [] [ext_auth] 1 rules [] partial [ext_auth]"},
+		},
+		"a route without the filter": {
+			[]string{
+				main(exempting("forwards", "route: {cluster: web}") + ", " + exempting("redirects", "redirect: {path_redirect: /}")),
+				onPort80(filtered(filter("authz", "http.ext_authz.v3.ExtAuthz", ""))),
+			},
+			[]string{
+				"forwards [http://forwards/] [] [ext_auth] 2 rules [] partial [ext_auth]",
+				"redirects [http://redirects/] [] [ext_auth] 1 rules []",
+			},
+		},
 		"filters by route": {
 			[]string{
 				main(strings.Join([]string{
@@ -74,6 +96,9 @@ func TestSites(t *testing.T) {
 				line := fmt.Sprintf("%s %v %v %v %d rules %v", s.Host, s.URLs, s.Secrets, s.Protection, len(s.Rules), s.Statistics)
 				if s.Shared {
 					line += " shared"
+				}
+				if s.PartialProtection != nil {
+					line += fmt.Sprint(" partial ", s.PartialProtection)
 				}
 				got = append(got, line)
 			}

@@ -117,6 +117,9 @@ extAuth: {http: {backendRefs: [{` + toBackend + `ecp.internal/settings}, {name: 
 			if strings.Join(listed.Protection, " ") != site.protection || !slices.Equal(listed.Policies, want) || len(listed.Rules) != 1 {
 				t.Errorf("sites %s: %+v", host, listed)
 			}
+			if listed.PartialProtection != nil {
+				t.Errorf("the only rule of %s lacks %v", host, listed.PartialProtection)
+			}
 			routes := must(api.RouteMap(t.Context(), f.name, client.RouteMapQuery{Search: host})).Listeners[0].Hosts[0].Routes
 			if site.cause == wire.CauseExtAuth {
 				routes = routes[len(routes)-1:] // the others refuse ambiguous paths

@@ -72,6 +72,7 @@ export function Certificate({ site: { certificate, urls } }: { site: Site }) {
   </>;
 }
 
-export function Protection({ site: { protection } }: { site: Site }) {
-  return protection.length ? <>{protection.map((p) => <><span class="tag">{protections[p] ?? p}</span> </>)}</> : <small>none</small>;
+export function Protection({ site: { protection, partial_protection } }: { site: Site }) {
+  const label = (p: string) => `${protections[p] ?? p}${partial_protection?.includes(p) ? " (partial)" : ""}`;
+  return protection.length ? <>{protection.map((p) => <><span class="tag">{label(p)}</span> </>)}</> : <small>none</small>;
 }

@@ -10,7 +10,7 @@ const (
 	siteColumns = `host fleet source alias_of traffic.health traffic.requests traffic.requests_per_second
 		traffic.client_error_percent traffic.error_percent traffic.p50_ms traffic.p99_ms traffic.estimated
 		backends.service backends.endpoints more_endpoints more_backends certificate.secret certificate.expires
-		protection traffic.reason traffic.partial`
+		protection traffic.reason traffic.partial partial_protection`
 	requestColumns = `time status grpc_status duration_ms method host path site client backend proxy route policy
 		request_id cause reason details`
 )

@@ -225,7 +225,7 @@ func printSiteRows(t *cli.Table, all *wire.Sites) {
 			detail += advice
 		}
 		t.Row(slices.Concat([]any{s.Host, s.Fleet}, trafficCells(&s.Traffic), []any{
-			siteBackends(&s, 2), certificateLife(s.Certificate), strings.Join(s.Protection, ","), detail,
+			siteBackends(&s, 2), certificateLife(s.Certificate), siteProtection(&s), detail,
 		})...)
 		if text := s.Traffic.Partial; text != "" {
 			if hosts[text] = append(hosts[text], s.Host); len(hosts[text]) == 1 {
@@ -244,6 +244,17 @@ func printSiteRows(t *cli.Table, all *wire.Sites) {
 		t.Line("")
 		t.Row(cli.Advice("The figures of " + where + " are partial: " + text))
 	}
+}
+
+// siteProtection lists a site's access control, and marks the kinds that some of its routes lack.
+func siteProtection(s *wire.Site) string {
+	names := slices.Clone(s.Protection)
+	for i, name := range names {
+		if slices.Contains(s.PartialProtection, name) {
+			names[i] += "(partial)"
+		}
+	}
+	return strings.Join(names, ",")
 }
 
 func printSiteDetails(t *cli.Table, s *wire.Site, window time.Duration) {
@@ -267,7 +278,7 @@ func printSiteDetails(t *cli.Table, s *wire.Site, window time.Duration) {
 	if advice := renewalAdvice(s.Certificate); advice != "" {
 		t.Row("Warning:", advice)
 	}
-	t.Row("Protection:", strings.Join(s.Protection, ","))
+	t.Row("Protection:", siteProtection(s))
 	if s.Spec != nil && s.Spec.Public != nil {
 		t.Row("Public:", strings.Join(s.Spec.Public, " "))
 	}
