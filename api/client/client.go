@@ -32,6 +32,9 @@ type Options struct {
 	// Servers are the base URLs of nodes in one cluster, such as "https://host:8080". At least one
 	// is required. See [ServerURL] for an address without a scheme.
 	Servers []string
+	// CheckServers makes writes fail if two of Servers report different clusters. The first write waits
+	// up to a second for the servers' responses.
+	CheckServers bool
 	// Tenant is used by all tenant-scoped calls. Empty means DefaultTenant.
 	Tenant string
 	// Token is sent as a bearer token when it is not empty.
@@ -99,6 +102,11 @@ type session struct {
 	findings     bool
 	review       bool
 
+	// checkServers is [Options.CheckServers]. mixed is the result, which checkOnce sets.
+	checkServers bool
+	checkOnce    sync.Once
+	mixed        error
+
 	// current is the index in servers of the one to ask first.
 	current atomic.Int64
 	// allStaleAt is when a search last found no current node, in Unix nanoseconds.
@@ -116,7 +124,7 @@ func New(o Options) (*Client, error) {
 		token: o.Token, strong: o.Strong, retryFor: o.RetryFor, attempt: attemptOneOfMany, userAgent: o.UserAgent,
 		http:      &http.Client{Transport: o.Transport, CheckRedirect: noRedirect},
 		tokenFunc: o.TokenFunc, tokenRejected: o.TokenRejected, beforeWrite: o.BeforeWrite, waitForReady: o.WaitForReady,
-		onStale: o.OnStale, onMissing: o.OnMissing, findings: o.Findings, review: o.Review,
+		onStale: o.OnStale, onMissing: o.OnMissing, findings: o.Findings, review: o.Review, checkServers: o.CheckServers,
 	}
 	for _, server := range o.Servers {
 		base, err := ServerURL(server)

@@ -45,6 +45,12 @@ func (s *session) do(ctx context.Context, r *request, out any) error {
 	if s.beforeWrite != nil && r.changesState() {
 		s.beforeWrite()
 	}
+	if s.checkServers && len(s.servers) > 1 && r.changesState() {
+		s.checkOnce.Do(func() { s.mixed = s.compareClusters(ctx) })
+		if s.mixed != nil {
+			return s.mixed
+		}
+	}
 	giveUp := time.Now().Add(s.retryFor + r.wait)
 	unknown, mayRenew := false, s.tokenRejected != nil && !r.once
 	for round := 0; ; round++ {

@@ -31,7 +31,7 @@ const (
 	HeaderOmitGenerated = "Ecp-Omit-Generated"
 
 	// HeaderDigest (RFC 9530), HeaderCluster and HeaderTerm describe a backup, with
-	// HeaderEpoch.
+	// HeaderEpoch. The response to a health check has HeaderCluster too.
 	HeaderDigest  = "Repr-Digest"
 	HeaderCluster = "Ecp-Cluster"
 	HeaderTerm    = "Ecp-Term"

@@ -58,3 +58,35 @@ func TestInvalidCertificateDoesNotEndFailover(t *testing.T) {
 		ecpctl(t, servers, "", "get", "fleets").complains("certificate")
 	}
 }
+
+func TestWriteRefusesServersOfDifferentClusters(t *testing.T) {
+	t.Parallel()
+	server, _ := startAPI(t, "")
+	// nodeOf starts a node that only responds to health checks.
+	nodeOf := func(cluster string) string {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != "/health" || r.Header.Get("Authorization") != "" {
+				t.Errorf("a node of cluster %q got %s %s, or a token", cluster, r.Method, r.URL)
+			}
+			if cluster != "" {
+				w.Header().Set(wire.HeaderCluster, cluster)
+			}
+			reply(w, http.StatusOK, wire.Health{Status: "ok"})
+		}))
+		t.Cleanup(s.Close)
+		return s.URL
+	}
+	foreign := nodeOf("c2")
+	mixed := server + "," + foreign
+	ecpctl(t, mixed, "", "create", "fleet", "edge", "--token", "secret").exits(cli.ExitFailed).
+		complains("different clusters", server, foreign, "c1", "c2")
+	ecpctl(t, mixed, "", "get", "fleets").exits(cli.ExitDone).omits("edge")
+
+	frozen := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
+	t.Cleanup(frozen.Close)
+	for fleet, other := range map[string]string{
+		"same": nodeOf("c1"), "previous-release": nodeOf(""), "dead": deadServer(t), "frozen": frozen.URL,
+	} {
+		ecpctl(t, server+","+other, "", "create", "fleet", fleet).exits(cli.ExitDone)
+	}
+}

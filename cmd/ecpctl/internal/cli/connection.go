@@ -256,7 +256,7 @@ func (env *Env) clientOptions() (client.Options, error) {
 		Servers: strings.Split(env.Server, ","), Tenant: env.Tenant, Authorities: authorities,
 		Strong: env.strong, RetryFor: env.timeout, WaitForReady: env.waitForReady,
 		UserAgent: "ecpctl", BeforeWrite: env.AnnounceContext, OnStale: env.warnStale, Findings: true, Review: true,
-		OnMissing: env.warnMissing,
+		OnMissing: env.warnMissing, CheckServers: true,
 	}, nil
 }
 
