@@ -13,7 +13,8 @@ import (
 // instances are unverified, the registry or its token is the likelier cause, and none is withheld:
 // otherwise a deployment would leave the service with few endpoints, or none.
 func withholdUnverified(a registry.Answer, stored []registry.Endpoint) registry.Answer {
-	if len(a.Unverified) == 0 || 2*len(a.Unverified) > len(a.Endpoints) {
+	instances := len(a.Endpoints) + len(a.Unhealthy)
+	if len(a.Unverified) == 0 || 2*len(a.Unverified) > instances {
 		return a
 	}
 	serving := addressesOf(stored)

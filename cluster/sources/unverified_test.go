@@ -28,6 +28,15 @@ func TestUnverifiedInstances(t *testing.T) {
 		f.report(result("web", span(1, 4)))
 		f.settled("web", 4)
 	})
+	scenario(t, "wait beside instances whose checks are pending", initial, func(_ *testing.T, f *fake) {
+		a := web(span(6, 6), span(6, 6))
+		a.Unhealthy = span(4, 5)
+		f.report(a)
+		time.Sleep(time.Minute)
+		f.report(web(span(4, 6), span(6, 6)))
+		time.Sleep(time.Hour)
+		f.settled("web", 2)
+	})
 	scenario(t, "stay in service under a new leader", initial, func(_ *testing.T, f *fake) {
 		f.report(web(span(1, 3), span(3, 3)))
 		f.failOver()
