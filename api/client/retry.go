@@ -45,7 +45,7 @@ func (s *session) do(ctx context.Context, r *request, out any) error {
 	if s.beforeWrite != nil && r.changesState() {
 		s.beforeWrite()
 	}
-	if s.checkServers && len(s.servers) > 1 && r.changesState() {
+	if s.checkServers && r.changesState() {
 		s.checkOnce.Do(func() { s.mixed = s.compareClusters(ctx) })
 		if s.mixed != nil {
 			return s.mixed

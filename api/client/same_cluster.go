@@ -14,9 +14,14 @@ import (
 // compareTimeout is short, because a write waits that long while one of the servers is frozen.
 const compareTimeout = time.Second
 
-// compareClusters returns an error if two servers report different clusters. Servers that report none
+// CheckServers returns an error if two servers report different clusters. Servers that report none
 // are skipped, since the purpose of a list is to keep working while some of them are down.
+func (c *Client) CheckServers(ctx context.Context) error { return c.compareClusters(ctx) }
+
 func (s *session) compareClusters(ctx context.Context) error {
+	if len(s.servers) < 2 {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
 	ids := make([]string, len(s.servers))

@@ -39,6 +39,10 @@ without a desktop, the command starts no browser and prints the ssh command that
 	cmd.Flags().IntVar(&s.port, "port", 0, "`PORT` to listen on at 127.0.0.1 (default: a random free port)")
 	cmd.Flags().BoolVar(&s.noBrowser, "no-browser", false, "print the URL without opening a browser")
 	serve := env.WithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		// The relay forwards the browser's writes without the client, which would check this.
+		if err := c.CheckServers(cmd.Context()); err != nil {
+			return err
+		}
 		// Errors in the address or the credentials are easier to fix in the terminal.
 		who, err := c.Whoami(cmd.Context())
 		if err != nil {
