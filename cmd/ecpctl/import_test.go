@@ -151,7 +151,7 @@ func TestImportRefusesAuthorizationThatMayFailOpen(t *testing.T) {
 	s, _ := startAPI(t, "")
 	for _, flag := range []string{"--dry-run=false", "--dry-run"} {
 		ecpctl(t, s, failsOpen, "import", "-", "--fleet", "edge", flag).exits(cli.ExitFailed).
-			complains("nothing was imported", `"app"`, "transport_api_version: V3", "--force")
+			complains("nothing was imported", `"app"`, "transport_api_version: V3").omits("--force")
 	}
 	ecpctl(t, s, "", "get", "fleets").exits(cli.ExitDone).omits("edge")
 

@@ -37,7 +37,7 @@ configuration for version control.
 
 After a conversion from v2, the gRPC servers that Envoy calls must implement the v3 API. The command
 lists these servers, and warns about rate limits that fail open. An ext_authz filter that fails open
-needs "transport_api_version: V3" in the input, or --force. Nothing is written if a setting has no v3
+needs "transport_api_version: V3" in the input. Nothing is written if a setting has no v3
 equivalent, if RE2 rejects a regular expression or, with --bootstrap, if the new bootstrap would be invalid.
 
 With --bootstrap, the command also writes a bootstrap that connects the Envoy to the fleet and keeps

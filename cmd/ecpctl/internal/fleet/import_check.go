@@ -54,7 +54,7 @@ func checkFailsClosed(found *envoyfile.Imported) error {
 	}
 	err := fmt.Errorf("nothing was imported, because ext_authz would allow every request if server %q implements only the v2 API",
 		found.FailOpen[0])
-	return cli.WithHint(err, `Once the server implements v3, set "transport_api_version: V3" in its filter, or add --force. `+
+	return cli.WithHint(err, `Once the server implements v3, set "transport_api_version: V3" in its filter. `+
 		"To deny requests while the server fails, remove failure_mode_allow.")
 }
 
