@@ -230,6 +230,38 @@ func TestVerdictDecidesWhetherASecondRollbackKeepsAProtection(t *testing.T) {
 	}
 }
 
+func TestRollbackToAProtectionIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		level             uint32
+		protects, changes bool
+		target            uint64
+	}{
+		"the rollback is accused":   {level: fsm.LevelReturnedMembers, target: 1},
+		"a later change is accused": {level: fsm.LevelReturnedMembers, changes: true, target: 2},
+		"the baseline has helped":   {level: fsm.LevelReturnedMembers, protects: true, target: 2},
+		"an earlier level":          {level: fsm.LevelReturnedMembers - 1, target: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := rollingAt(t, c.level, 3)
+			m.deliverProtection()
+			m.change("3")
+			m.ok(m.accuse(3))
+			m.wantRollbackTo(2)
+			accused := m.fleet().GetRevision()
+			m.complete("5")
+			if c.changes {
+				accused = m.fleet().GetRevision()
+			}
+			second := m.accuse(accused)
+			verdictOf(second).Protects = c.protects
+			m.ok(second)
+			m.wantRollbackTo(c.target)
+		})
+	}
+}
+
 func TestExperimentRestartsTheBakeTime(t *testing.T) {
 	t.Parallel()
 	m := rollingAt(t, fsm.LevelExperiments, 3)

@@ -63,7 +63,23 @@ func (t *transition) crashTarget(f *fsmpb.Fleet, accused uint64) uint64 {
 	if f.Proof.KeptProtection {
 		return f.Proof.Stable
 	}
-	return t.protectedBefore(f, accused)
+	to := t.protectedBefore(f, accused)
+	// The rollback of an unfinished rollout may have returned to the protection already. If that very
+	// content is accused, returning to it again cannot help.
+	if t.level >= LevelReturnedMembers && t.isRollbackAfterRestarts(f, accused, to) {
+		return f.Proof.Stable
+	}
+	return to
+}
+
+// isRollbackAfterRestarts reports whether a revision has restored another one because proxies restarted.
+func (t *transition) isRollbackAfterRestarts(f *fsmpb.Fleet, revision, to uint64) bool {
+	r, kept := t.Revision(f.GetTenant(), f.GetName(), revision)
+	if !kept || r.Info.GetRollbackOf() != to {
+		return false
+	}
+	cause := r.Info.GetUndo().GetCause()
+	return cause == fsmpb.Rollout_RESTARTED || cause == fsmpb.Rollout_CRASHED
 }
 
 // protectedBefore returns the newest protected revision that precedes another one, or else the stable one.
