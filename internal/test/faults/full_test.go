@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -38,7 +39,10 @@ func fillAll(c *cluster, _ int, hold time.Duration, _ *rand.Rand) error {
 	if err := c.fillAll(); err != nil {
 		return err
 	}
-	err := c.livesFull(elections)
+	// A log that was recently recreated has fewer free pages than the others. A quorum then keeps
+	// writing until that node has used up its reserve.
+	const mayFallBehind = size / 2
+	err := c.livesFull(elections, mayFallBehind)
 	time.Sleep(hold)
 	return errors.Join(err, c.emptyAll())
 }
@@ -53,7 +57,7 @@ func TestElectionsOnFullDisks(t *testing.T) {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	if err := c.livesFull(50); err != nil {
+	if err := c.livesFull(50, 0); err != nil {
 		t.Error(err)
 	}
 	t.Logf("50 elections in %s", time.Since(began).Round(time.Millisecond))
@@ -124,8 +128,9 @@ func (c *cluster) emptyAll() error {
 }
 
 // livesFull checks that a cluster with full disks refuses writes, but still
-// elects leaders and serves reads.
-func (c *cluster) livesFull(elections int) error {
+// elects leaders and serves reads. mayFallBehind is how many nodes may use up their reserve before the
+// writes are refused.
+func (c *cluster) livesFull(elections, mayFallBehind int) error {
 	refused := func(i int) func() error {
 		return func() error {
 			code, err := c.bulk(i)
@@ -136,15 +141,29 @@ func (c *cluster) livesFull(elections int) error {
 		}
 	}
 	// The logs still have free pages, which take a few more writes.
-	if err := within(patience, "writes are refused", refused(0)); err != nil {
+	allRefuse := func() error { // a node that has fallen behind forwards no writes, so all get them
+		var errs []error
+		for i := range c.nodes {
+			errs = append(errs, refused(i)())
+		}
+		return errors.Join(errs...)
+	}
+	if err := within(patience, "writes are refused", allRefuse); err != nil {
 		return err
+	}
+	current, err := c.currentNodes()
+	if err != nil {
+		return err
+	}
+	if len(current) < size-mayFallBehind {
+		return fmt.Errorf("only the nodes %v have not used up their reserve", current)
 	}
 	for round := range elections {
 		old, err := c.leader()
 		if err != nil {
 			return err
 		}
-		next := (old + 1 + round%(size-1)) % size
+		next := current[(slices.Index(current, old)+1+round%(len(current)-1))%len(current)]
 		if err := within(patience, "election", func() error { return c.elect(next) }); err != nil {
 			return err
 		}
@@ -158,6 +177,31 @@ func (c *cluster) livesFull(elections int) error {
 		}
 	}
 	return nil
+}
+
+// currentNodes returns the nodes that serve strong reads. Each of the others must report that it has
+// used up its reserve.
+func (c *cluster) currentNodes() (current []int, err error) {
+	err = within(patience, "every node is current, or has used up its reserve", func() error {
+		current = nil
+		for i := range c.nodes {
+			err := c.readsStrongly(i)
+			if err == nil {
+				current = append(current, i)
+			} else if !c.hasUsedUpReserve(i) {
+				return err
+			}
+		}
+		return nil
+	})
+	return current, err
+}
+
+func (c *cluster) hasUsedUpReserve(i int) bool {
+	said, err := c.asks(i)
+	return err == nil && slices.ContainsFunc(said.Nodes, func(n wire.Node) bool {
+		return n.ID == nodeID(i) && strings.Contains(n.Reason+n.Problem, "reserved space is used up")
+	})
 }
 
 // bulk sends a large write to node i and returns the error code of the answer.
