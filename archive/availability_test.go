@@ -392,7 +392,8 @@ func (w *world) isolateNode() {
 		w.elect(nodes[1])
 	}
 	var queue []*fsmpb.ProxyReport
-	for _, p := range w.pick(podUp, anyPod)[:2] {
+	elsewhere := w.pick(podUp, anyPod) // after an outage, one node may have had all pods
+	for _, p := range elsewhere[:min(2, len(elsewhere))] {
 		w.disconnect(p)
 		w.waitUpTo(10 * time.Second)
 		queue = append(queue, w.open(p, nodes[0]))
