@@ -15,6 +15,7 @@ import (
 func TestReportsCostInProportion(t *testing.T) {
 	checkAllocations(t, repeated("cluster."+strings.Repeat("a", 100_000)+".upstream_rq_total", "envoy.cluster_name=c%d", 5000))
 	checkAllocations(t, repeated("cluster.a.upstream_rq_total", "", 2_000_000))
+	checkAllocations(t, repeated("cluster."+strings.Repeat("a:", 64)+".membership_total", "envoy.cluster_name=c%d", 4096))
 	for seed := range testkit.Seeds(t, 30) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		pick := func(options ...string) string { return options[random.IntN(len(options))] }

@@ -370,7 +370,7 @@ func (b *liveBatch) addMetric(name *liveName, encoded []byte) error {
 		metric = traffic.NotModified
 	}
 	if bytes.IndexByte(owner, ':') >= 0 { // only some Envoy versions sanitize a stat_prefix
-		owner = []byte(names.Stat(string(owner)))
+		owner = names.StatBytes(owner)
 	}
 	if metric == byClass {
 		if len(labels.class) != 1 || labels.class[0] < '1' || labels.class[0] > '5' {

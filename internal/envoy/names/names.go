@@ -5,6 +5,7 @@
 package names
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 )
@@ -21,10 +22,30 @@ func Site(host string) string {
 
 // Stat sanitizes a name as Envoy does for statistics.
 func Stat(name string) string {
-	for _, special := range []string{"://", ":/", ":", "\x00"} {
-		name = strings.ReplaceAll(name, special, "_")
+	if strings.ContainsAny(name, ":\x00") {
+		return string(StatBytes([]byte(name)))
 	}
 	return strings.TrimRight(name, ".")
+}
+
+// StatBytes is like Stat, and returns a copy. It allocates only once, because proxies choose the names
+// in their reports.
+func StatBytes(name []byte) []byte {
+	out := make([]byte, 0, len(name))
+	for len(name) > 0 {
+		next, length := byte('_'), 1
+		switch {
+		case bytes.HasPrefix(name, []byte("://")):
+			length = 3
+		case bytes.HasPrefix(name, []byte(":/")):
+			length = 2
+		case name[0] != ':' && name[0] != 0:
+			next = name[0]
+		}
+		out = append(out, next)
+		name = name[length:]
+	}
+	return bytes.TrimRight(out, ".")
 }
 
 // RouteStat returns the name of a route's statistics. The names of a virtual host and a route may both

@@ -74,6 +74,7 @@ func TestSpellings(t *testing.T) {
 		{Site("Shop.test:443"), "shop.test"},
 		{Site("[::1]"), "[::1]"},
 		{Stat("tcp://a:80."), "tcp_a_80"},
+		{Stat("unix:/a:\x00/b"), "unix_a__/b"},
 		{RouteStat(".a:80.", ".all"), "a_80.route.all"},
 	} {
 		if c[0] != c[1] {
