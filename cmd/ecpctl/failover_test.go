@@ -82,7 +82,7 @@ func TestWriteRefusesServersOfDifferentClusters(t *testing.T) {
 	// On a busy machine, a server may miss the comparison's deadline, so slow attempts are repeated.
 	refused := func(args ...string) {
 		t.Helper()
-		for {
+		for range 20 {
 			started := time.Now()
 			r := ecpctl(t, mixed, "", args...)
 			if strings.Contains(r.stderr, "different clusters") || time.Since(started) < time.Second {
@@ -91,6 +91,7 @@ func TestWriteRefusesServersOfDifferentClusters(t *testing.T) {
 			}
 			ecpctl(t, server, "", "delete", "fleet", "edge")
 		}
+		t.Fatalf("ecpctl %v was never refused", args)
 	}
 	refused("create", "fleet", "edge", "--token", "secret")
 	ecpctl(t, mixed, "", "get", "fleets").exits(cli.ExitDone).omits("edge")
